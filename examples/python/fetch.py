@@ -7,10 +7,8 @@ import neblo.httpx
 
 
 async def main(address: str) -> None:
-    async with (
-        await (await neblo.find_node()).dial(address, pause="all-traffic") as connection,
-        httpx.AsyncClient(transport=neblo.httpx.Transport(connection), timeout=60) as client,
-    ):
+    transport = neblo.httpx.ServiceTransport(await neblo.find_node(), address, pause="all-traffic")
+    async with httpx.AsyncClient(transport=transport, timeout=60) as client:
         print(repr((await client.get("http://service.localhost/")).text))
 
 

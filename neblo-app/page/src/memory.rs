@@ -1,9 +1,8 @@
 //! The file with the page's port and the secrets of its sessions. If it is lost, browsers need a new address.
 
-use std::io::Write;
 use std::path::PathBuf;
 
-use neblo_platform::rights::create_private_options;
+use neblo_durable::{remove_file, replace_file};
 use serde::{Deserialize, Serialize};
 
 use crate::sessions::Secret;
@@ -44,11 +43,10 @@ impl SessionFile {
 
     pub(crate) fn save(&self, saved: &Saved) {
         let (Some(path), Ok(bytes)) = (&self.0, serde_json::to_vec(saved)) else { return };
-        let _is_full =
-            create_private_options().write(true).truncate(true).open(path).and_then(|mut file| file.write_all(&bytes));
+        let _is_full = replace_file(path, &bytes);
     }
 
     pub(crate) fn forget(&self) {
-        let _is_gone = self.0.as_ref().map(std::fs::remove_file);
+        let _is_gone = self.0.as_deref().map(remove_file);
     }
 }

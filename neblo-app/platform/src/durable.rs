@@ -1,83 +1,10 @@
-//! Makes written data and renames durable, on any file system.
+//! Only for programs of earlier releases. NEBLO itself uses [`neblo_durable`].
 
-use std::{fs::File, io, path::Path};
+use std::path::Path;
 
-use crate::refusals::is_unsupported;
+pub use neblo_durable::{sync, sync_all_below};
 
-fn accept_unsupported(done: io::Result<()>) -> io::Result<()> {
-    done.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
-}
-
-/// Syncs the data to disk, if the file system supports that.
-pub fn sync(file: &File) -> io::Result<()> {
-    let synced = file.sync_data();
-    // On macOS, `sync_data` also empties the cache of the disk. Network drives refuse that, but write the data.
-    #[cfg(unix)]
-    if synced.as_ref().is_err_and(is_unsupported) {
-        return accept_unsupported(rustix::fs::fsync(file).map_err(io::Error::from));
-    }
-    accept_unsupported(synced)
-}
-
-/// Makes a rename to `path` durable. Windows and some file systems cannot sync a folder, but the rename is complete.
+/// Makes a rename to `path` durable, and ignores a failure.
 pub fn sync_folder_of(path: &Path) {
-    if let Some(dir) = path.parent()
-        && let Ok(dir) = File::open(if dir.as_os_str().is_empty() { Path::new(".") } else { dir })
-    {
-        let _ = dir.sync_all();
-    }
-}
-
-/// Syncs all files below `folder`, if it exists.
-pub fn sync_all_below(folder: &Path) -> io::Result<()> {
-    // Syncing the whole disk once is faster than syncing each file.
-    #[cfg(target_os = "linux")]
-    {
-        File::open(folder).map_or(Ok(()), |folder| accept_unsupported(rustix::fs::syncfs(folder).map_err(Into::into)))
-    }
-    // macOS may return from that before the data are written. On Windows, only an administrator may do it.
-    #[cfg(not(target_os = "linux"))]
-    {
-        sync_each_below(folder)
-    }
-}
-
-#[cfg(any(test, not(target_os = "linux")))]
-fn sync_each_below(folder: &Path) -> io::Result<()> {
-    for entry in std::fs::read_dir(folder).into_iter().flatten() {
-        let entry = entry?;
-        let kind = entry.file_type()?;
-        if kind.is_dir() {
-            sync_each_below(&entry.path())?;
-        } else if kind.is_file() {
-            #[cfg(unix)]
-            accept_unsupported(rustix::fs::fsync(File::open(entry.path())?).map_err(Into::into))?;
-            #[cfg(windows)]
-            sync(&crate::refusals::repeat_while_held(|| File::options().write(true).open(entry.path()))?)?;
-        }
-    }
-    // This also empties the cache of the disk, which would take too long for each file.
-    #[cfg(unix)]
-    File::open(folder).map_or(Ok(()), |folder| sync(&folder))?;
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn files_with_long_paths_are_renamed_and_synced() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut folder = dir.path().to_owned();
-        for _ in 0..40 {
-            folder.push("a folder");
-            std::fs::create_dir(&folder).unwrap();
-            std::fs::write(folder.join("a.part"), "x").unwrap();
-            crate::rename::rename_new(&folder.join("a.part"), &folder.join("a")).unwrap();
-        }
-        sync_all_below(dir.path()).unwrap();
-        sync_each_below(dir.path()).unwrap();
-        sync_each_below(&dir.path().join("missing")).unwrap();
-    }
+    let _is_ignored = neblo_durable::sync_folder_of(path);
 }

@@ -17,7 +17,6 @@ pub mod ports;
 pub mod positioned;
 #[cfg(feature = "desktop")]
 pub mod process;
-mod refusals;
 pub mod removals;
 #[cfg(feature = "desktop")]
 pub mod rename;

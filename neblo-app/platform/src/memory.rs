@@ -10,6 +10,12 @@ pub fn measure_memory() -> Option<u64> {
     *MEMORY
 }
 
+/// Counts the processes that the system has killed for lack of memory since its start. Only Linux tells.
+pub fn count_oom_kills() -> Option<u64> {
+    let counters = read_to_string("/proc/vmstat").ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+}
+
 /// Reads the machine's memory, and the limits of the control groups around this process.
 fn read_memory(root: &Path) -> Option<u64> {
     let machine = read_to_string(root.join("proc/meminfo")).ok()?;

@@ -121,6 +121,25 @@ pub fn has_ended_well(status: ExitStatus) -> bool {
     status.success()
 }
 
+/// The exit code of a Rust program after a panic.
+pub const PANIC_EXIT: u8 = 101;
+
+/// Returns whether a child has ended by a fault of its own: a panic, an abort, or a bad access to memory.
+pub fn has_crashed(status: ExitStatus) -> bool {
+    #[cfg(unix)]
+    let is_fault = {
+        use rustix::process::Signal;
+        let faults = [Signal::ABORT, Signal::BUS, Signal::FPE, Signal::ILL, Signal::SEGV, Signal::SYS, Signal::TRAP];
+        let signal = std::os::unix::process::ExitStatusExt::signal(&status);
+        faults.into_iter().any(|fault| signal == Some(fault.as_raw()))
+    };
+    // Windows reports an exception as a negative exit code.
+    #[cfg(windows)]
+    let is_fault =
+        status.code().is_some_and(|code| code < 0 && code != windows_sys::Win32::Foundation::STATUS_CONTROL_C_EXIT);
+    is_fault || status.code() == Some(PANIC_EXIT.into())
+}
+
 /// Returns whether a process has a file in `folder` open. macOS tells only that it is a process of this user, and Windows nothing.
 pub fn may_use_folder(process: u32, folder: &Path) -> bool {
     #[cfg(unix)]

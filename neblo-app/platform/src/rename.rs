@@ -2,7 +2,7 @@
 
 use std::{fs, io, path::Path};
 
-use crate::refusals::{is_unsupported, repeat_while_held};
+use neblo_durable::refusals::{is_unsupported, repeat_while_held};
 
 /// Renames a file or folder. It replaces a file or an empty folder.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {

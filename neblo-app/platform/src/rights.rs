@@ -8,12 +8,14 @@ use std::path::Path;
 pub fn create_private_folder(path: &Path) -> io::Result<()> {
     #[cfg(unix)]
     {
-        std::os::unix::fs::DirBuilderExt::mode(&mut fs::DirBuilder::new(), 0o700).recursive(true).create(path)
+        let mut builder = fs::DirBuilder::new();
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700).recursive(true);
+        neblo_durable::create_folder(path, |path| builder.create(path))
     }
     #[cfg(windows)]
     {
         let is_new = !path.exists();
-        fs::create_dir_all(path)?;
+        neblo_durable::create_folder(path, |path| fs::create_dir_all(path))?;
         let is_private = crate::desktop::find_data_folder().is_some_and(|private| path.starts_with(private));
         if is_new
             && !is_private
@@ -72,9 +74,9 @@ pub fn create_private_options() -> OpenOptions {
     options
 }
 
-/// Writes a file. A new one is for its owner alone.
+/// Replaces a file. A new one is for its owner alone. It is only for programs of earlier releases.
 pub fn write_private_file(path: &Path, text: &str) -> io::Result<()> {
-    io::Write::write_all(&mut create_private_options().write(true).truncate(true).open(path)?, text.as_bytes())
+    neblo_durable::replace_file(path, text.as_bytes())
 }
 
 /// Gives temporary files the rights of any other new file of this user.

@@ -5,10 +5,7 @@ use std::io;
 use std::os::windows::fs::OpenOptionsExt;
 use std::path::Path;
 
-pub(crate) use windows_sys::Win32::Foundation::{
-    ERROR_ACCESS_DENIED, ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, ERROR_PIPE_BUSY, ERROR_PIPE_NOT_CONNECTED,
-    ERROR_SHARING_VIOLATION,
-};
+pub(crate) use windows_sys::Win32::Foundation::{ERROR_PIPE_BUSY, ERROR_PIPE_NOT_CONNECTED, ERROR_SHARING_VIOLATION};
 use windows_sys::Win32::Storage::FileSystem::FILE_FLAG_BACKUP_SEMANTICS;
 
 /// In an access list, this stands for the owner: the user, or the administrators if the program runs with their rights.

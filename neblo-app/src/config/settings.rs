@@ -1,9 +1,9 @@
 //! Reads neblo.toml, and changes it without losing the user's comments and formatting.
 
-use std::io::Write;
 use std::path::Path;
 
 use libp2p::Multiaddr;
+use neblo_durable::replace_file;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use toml_edit::{Array, DocumentMut, Item, Table, Value};
@@ -93,7 +93,9 @@ fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(),
     if after == before {
         return Ok(());
     }
-    replace_file(path, after.as_bytes()).map_err(|error| {
+    // A symbolic link stays.
+    let target = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    replace_file(&target, after.as_bytes()).map_err(|error| {
         Problem::failed(format!("cannot save the settings in {}: {error}", path.display()))
             .hint("check that you may write there and that the disk has room")
     })
@@ -162,20 +164,6 @@ fn replace_value(value: &mut Value, new: Value) {
     let around = value.decor().clone();
     *value = new;
     *value.decor_mut() = around;
-}
-
-/// Replaces a file atomically: after a crash it holds the old bytes or the new ones. A symbolic link stays.
-fn replace_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let path = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let folder = path.parent().unwrap_or(Path::new("."));
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    if let Ok(old) = std::fs::metadata(&path) {
-        file.as_file().set_permissions(old.permissions())?;
-    }
-    file.write_all(bytes)?;
-    neblo_platform::durable::sync(file.as_file())?;
-    file.persist(path)?;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use neblo_platform::stdio;
 use serde::Serialize;
 
 use self::background::Destination;
-pub(crate) use self::background::{LogWriter, finish, report_panics, wait_for_message};
+pub(crate) use self::background::{LogWriter, finish, has_panicked, report_panics, wait_for_message};
 use crate::problem::{ErrorObject, Problem};
 
 /// Writes the output of a command.

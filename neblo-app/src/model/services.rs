@@ -17,7 +17,7 @@ pub struct NodeUse {
 }
 
 /// A [`NodeUse`] with what only this node can serve. All are fields of one JSON object.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct NodeNeed {
     #[serde(flatten)]
@@ -25,7 +25,7 @@ pub(crate) struct NodeNeed {
     /// The names of its publications that no keeper has.
     #[serde(default)]
     pub(crate) only_here: Vec<String>,
-    /// What the user has taken back, and a keeper may still show.
+    /// The publications that the user has taken back, and that a keeper may still show.
     #[serde(default)]
     pub(crate) unconfirmed: Vec<super::Unconfirmed>,
 }

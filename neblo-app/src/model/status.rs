@@ -64,7 +64,7 @@ pub(crate) struct CommandStatus {
     /// Number of publications, downloads, ports and posts for which a command's consent to weak anonymity still holds.
     #[serde(default)]
     pub(crate) saved_consents: usize,
-    /// What the user has taken back, and a keeper may still show.
+    /// The publications that the user has taken back, and that a keeper may still show.
     #[serde(default)]
     pub(crate) unconfirmed: Vec<super::Unconfirmed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,12 +1,13 @@
 //! The data directory of one node: its identity, database and persisted state.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::Clock;
+use neblo_durable::replace_file;
 use neblo_host::SavedState;
 use neblo_platform::{
     file_id::{identify, read_own_time},
@@ -14,19 +15,14 @@ use neblo_platform::{
     shell::suggest_taking_back,
 };
 
-use super::membership::CIRCLE;
+use super::integrity::{IDENTITY_FILE, advise_on_identity, open_database};
 use super::persisted::{PersistedState, Remembered};
 use crate::{
     problem::Problem,
-    storage::{
-        content::sync,
-        store::{DataDirLock, LockError, Store},
-    },
+    storage::store::{DataDirLock, LockError, Store, StoreError},
     tasks,
 };
 
-/// Name of the file with the node's key. The first start creates it.
-pub(crate) const IDENTITY_FILE: &str = "identity";
 /// Database setting that stores the inode and change time of the identity's file.
 const PLACED: &str = "placed";
 /// Interval at which a node checks its data directory although the system reports removals. It misses those on a network drive.
@@ -52,7 +48,7 @@ impl DataDir {
     /// Does the same for a node that takes all time and timers from `clock`.
     pub(crate) fn open_with_clock(path: &Path, clock: Clock) -> Result<Self, Problem> {
         let lock = DataDirLock::acquire(path).map_err(|error| explain(path, &error))?;
-        let store = Store::open_with_clock(path, clock).map_err(|error| Problem::failed(error.to_string()))?;
+        let store = open_database(path, || Store::open_with_clock(path, clock))?;
         let persisted = PersistedState::open(store.clone()).map_err(|error| Problem::failed(error.to_string()))?;
         Ok(Self { persisted, store, lock })
     }
@@ -106,20 +102,15 @@ impl DataDir {
     pub fn identity(&self) -> Result<Keypair, Problem> {
         let path = self.path().join(IDENTITY_FILE);
         let failed = |error: &dyn std::fmt::Display| {
-            Problem::failed(format!("cannot use the identity {}: {error}", path.display())).hint(match self.store.setting(CIRCLE) {
-                Ok(circle) if circle.as_deref().is_none_or(str::is_empty) => {
-                    "restore the file, or delete it: the node then gets a new identity, and keeps its files and settings"
-                }
-                _ => "restore the file from a backup. Without one, move it away: the node then keeps its files, but is outside its circle. \
-                      A member needs a new code then: neblo join CODE. A founder needs the recovery text: neblo recover",
-            })
+            Problem::failed(format!("cannot use the identity {}: {error}", path.display()))
+                .hint(advise_on_identity(&self.store))
         };
         match std::fs::read(&path) {
             Ok(bytes) => Keypair::from_protobuf_encoding(&bytes).map_err(|_| failed(&"it is damaged")),
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let key = Keypair::generate_ed25519();
                 let bytes = key.to_protobuf_encoding().map_err(|error| failed(&error))?;
-                write_whole(&path, &bytes).map_err(|error| failed(&error))?;
+                replace_file(&path, &bytes).map_err(|error| failed(&error))?;
                 self.detect_copy();
                 Ok(key)
             }
@@ -164,8 +155,8 @@ impl DataDir {
     }
 
     /// Saves the state at once. Blocks on the disk.
-    pub(super) fn flush_memory(&self) {
-        self.persisted.flush();
+    pub(super) fn flush_memory(&self) -> Result<(), StoreError> {
+        self.persisted.flush()
     }
 
     /// Remembers an address of a member of `network`.
@@ -187,17 +178,6 @@ fn explain(path: &Path, error: &LockError) -> Problem {
         }
         _ => problem,
     }
-}
-
-/// Replaces a file atomically: after a crash it holds the old bytes or the new ones.
-fn write_whole(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    // Only the owner can read a temporary file. It keeps that mode when it is renamed.
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(bytes)?;
-    sync(file.as_file())?;
-    file.persist(path)?;
-    Ok(())
 }
 
 #[cfg(test)]

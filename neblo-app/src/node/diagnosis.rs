@@ -6,10 +6,7 @@ use neblo_behaviour::swarm::address::{ip, is_circuit};
 use neblo_host::DialCause;
 use neblo_host::reachability::{Obstacle, Reached, Veto};
 
-use super::{
-    datadir::{DataDir, IDENTITY_FILE},
-    net::Net,
-};
+use super::{datadir::DataDir, integrity::IDENTITY_FILE, net::Net};
 use crate::{
     config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
     formats::codes::address::Reach,

@@ -23,7 +23,8 @@ use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use neblo_platform::{durable::sync, file_id::identify, rights::create_private_options};
+use neblo_durable::{sync, sync_folder_of};
+use neblo_platform::{file_id::identify, rights::create_private_options};
 use parking_lot::Mutex;
 
 pub(super) use self::overlap::describe_overlap;
@@ -175,7 +176,8 @@ impl Fetched {
             let len = file.metadata()?.len();
             file.seek(SeekFrom::Start(len - len % KEY_LEN as u64))?;
             file.write_all(&new.iter().flatten().copied().collect::<Vec<_>>())?;
-            sync(&file)
+            sync(&file)?;
+            if len == 0 { sync_folder_of(&self.data_dir.join(FILE)) } else { Ok(()) }
         };
         append().map_err(|error| explain(&error))?;
         keys.extend(new);

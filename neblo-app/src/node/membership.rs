@@ -7,15 +7,14 @@ use libp2p::identity::Keypair;
 use neblo_host::circle::{CircleStatus, Membership};
 use neblo_host::{Builder, Error, Host, PostFiles, SavedState, Storage, topic::PostRecord};
 
-use super::{DataDir, IDENTITY_FILE};
+use super::DataDir;
+use super::integrity::{CIRCLE, IDENTITY_FILE, LOST_DATABASE, check_settings};
 use crate::{
     config::{CONFIG_FILE, Overrides, Settings, settings},
-    formats::network::{Policy, check_title, shorten_title},
+    formats::network::{NetworkSecret, Policy, check_title, shorten_title},
     problem::{Code, NextStep, NodeProblem, Problem},
 };
 
-/// Database setting that stores the place in a circle.
-pub(super) const CIRCLE: &str = "circle";
 /// Database setting that names the network of an invitation, until a member has let this node in.
 const INVITED: &str = "invited";
 
@@ -24,6 +23,8 @@ struct HostStorage {
     data: Arc<DataDir>,
     /// The place that the settings describe. The command line may have changed it for this run.
     configured: Membership,
+    /// The secret in a pasted text. It stands in if the settings have lost that of the circle. The host compares the founders.
+    pasted_secret: Option<NetworkSecret>,
 }
 
 fn explain_storage(error: impl std::fmt::Display) -> Error {
@@ -31,6 +32,11 @@ fn explain_storage(error: impl std::fmt::Display) -> Error {
 }
 
 impl HostStorage {
+    fn new(data: Arc<DataDir>, config: &Settings) -> Self {
+        let configured = Membership::new(config.describe_network(), config.bootstrap.clone());
+        Self { data, configured, pasted_secret: None }
+    }
+
     /// Each circle has a folder of its own. Otherwise, a node that changes circles would carry posts from one to the other.
     fn locate_posts(&self) -> PostFiles {
         let network = &self.configured.network;
@@ -50,16 +56,21 @@ impl Storage for HostStorage {
         let circle = read(CIRCLE)?.filter(|text| !text.is_empty()).map(|text| serde_json::from_str(&text));
         let mut membership = self.configured.clone();
         membership.circle = circle.transpose().map_err(|_| Error::DamagedPass)?;
+        if membership.circle.is_some() {
+            membership.network.secret = membership.network.secret.or(self.pasted_secret);
+        }
         membership.is_only_invited = read(INVITED)?.is_some_and(|name| name == membership.network.name);
+        // Without its database, it has no place that a code could take from it.
+        membership.is_only_invited |= read(LOST_DATABASE)?.is_some_and(|mark| !mark.is_empty());
         Ok(Some(membership))
     }
 
     fn save_membership(&self, membership: &Membership) -> Result<(), Error> {
         let Membership { network, bootstrap, .. } = membership;
-        let write = |name, text: &str| self.data.store().set_setting(name, text).map_err(explain_storage);
         let circle = membership.circle.as_ref().map(serde_json::to_string).transpose().map_err(explain_storage)?;
-        write(CIRCLE, &circle.unwrap_or_default())?;
-        write(INVITED, if membership.is_only_invited { &network.name } else { "" })?;
+        let invited = if membership.is_only_invited { &network.name } else { "" };
+        let rows = [(CIRCLE, circle.as_deref().unwrap_or_default()), (INVITED, invited), (LOST_DATABASE, "")];
+        self.data.store().set_settings(&rows).map_err(explain_storage)?;
         if (network, bootstrap) == (&self.configured.network, &self.configured.bootstrap) {
             return Ok(());
         }
@@ -82,6 +93,10 @@ impl Storage for HostStorage {
         self.data.save_host_state(&self.configured.network.name, state);
     }
 
+    fn flush(&self) -> Result<(), Error> {
+        self.data.flush_memory().map_err(explain_storage)
+    }
+
     fn load_posts(&self) -> Option<Vec<Vec<u8>>> {
         Some(self.locate_posts().load())
     }
@@ -94,8 +109,7 @@ impl Storage for HostStorage {
 
 /// Loads the host of a data directory.
 pub(super) fn open_host(data: Arc<DataDir>, config: &Settings) -> Result<Builder, Error> {
-    let configured = Membership::new(config.describe_network(), config.bootstrap.clone());
-    Host::builder(HostStorage { data, configured })
+    Host::builder(HostStorage::new(data, config))
 }
 
 /// Returns whether a node has run in this directory and network.
@@ -113,6 +127,7 @@ pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProbl
     check_title(title)?;
     let config = Settings { network: shorten_title(title), ..Settings::load(data_dir, Overrides::default())? };
     let data = DataDir::open(data_dir)?;
+    check_settings(data_dir, data.store(), &config)?;
     if config.secret.is_some() || !data.remembered().known.is_empty() {
         return Err(Error::OtherNetwork.into());
     }
@@ -121,9 +136,16 @@ pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProbl
 }
 
 /// Loads the host of a data directory whose node is off, so that it can accept a text for `network`.
-pub(crate) fn prepare_to_accept(data_dir: &Path, network: &str) -> Result<Builder, NodeProblem> {
+pub(crate) fn prepare_to_accept(
+    data_dir: &Path,
+    network: &str,
+    pasted_secret: Option<NetworkSecret>,
+) -> Result<Builder, NodeProblem> {
     let data = Arc::new(DataDir::open(data_dir)?);
     let mut config = Settings::load(data_dir, Overrides::default())?;
+    if pasted_secret.is_none() {
+        check_settings(data_dir, data.store(), &config)?;
+    }
     // Its publications would appear in the new network.
     let known = data.remembered().known;
     if !known.is_empty() && !known.contains_key(network) {
@@ -134,7 +156,7 @@ pub(crate) fn prepare_to_accept(data_dir: &Path, network: &str) -> Result<Builde
         network.clone_into(&mut config.network);
         config.bootstrap.clear();
     }
-    Ok(open_host(data, &config)?)
+    Ok(Host::builder(HostStorage { pasted_secret, ..HostStorage::new(data, &config) })?)
 }
 
 /// Explains why this node is no member any more, without waiting for the protocol.

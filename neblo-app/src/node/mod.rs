@@ -16,6 +16,7 @@
 //! | runs its host, which is [`neblo_host`] | `net` |
 //! | finds out why it is alone, and who is here | `diagnosis`, `presence` |
 //! | keeps its identity and the peers that it knows | `datadir`, `persisted`, `membership` |
+//! | names a damaged file in its data directory | `integrity` |
 //! | explains failures of the protocol | `failure` |
 //! | recognises the drive of a download or publication | `mount` |
 //! | lets one task at a time work on a path | `path_locks` |
@@ -28,6 +29,7 @@ pub(crate) mod diagnosis;
 mod downloads;
 mod failure;
 mod fetched;
+pub(crate) mod integrity;
 mod keeper;
 pub(crate) mod membership;
 mod mount;
@@ -64,7 +66,7 @@ use crate::{
 };
 
 pub use datadir::DataDir;
-pub(crate) use datadir::IDENTITY_FILE;
+pub(crate) use integrity::IDENTITY_FILE;
 pub use net::Net;
 pub use persisted::Remembered;
 #[cfg(feature = "page")]
@@ -101,6 +103,7 @@ impl Node {
         config: Settings,
         attach: impl FnOnce(Builder) -> Builder,
     ) -> Result<Self, NodeProblem> {
+        integrity::check_start(data.path(), data.store(), &config)?;
         let data = Arc::new(data);
         let net = Arc::new(Net::start(&config, data.clone(), attach).await?);
         let handle = net.host().handle().clone();

@@ -84,7 +84,7 @@ impl Remembered {
     }
 }
 
-/// What a node has disclosed in one network. [`SavedState`] explains the fields.
+/// The disclosures of a node in one network. [`SavedState`] explains the fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct Disclosed {
@@ -126,6 +126,8 @@ impl State {
 pub(super) struct PersistedState {
     store: Store,
     state: Arc<Mutex<State>>,
+    /// The state that the database has. Its lock keeps an older state from being written last.
+    written: Arc<Mutex<State>>,
     writer: Mutex<Option<Writer>>,
 }
 
@@ -137,36 +139,34 @@ struct Writer {
 }
 
 impl Writer {
-    fn start(store: Store, state: Arc<Mutex<State>>) -> std::io::Result<Self> {
+    fn start(store: Store, state: Arc<Mutex<State>>, written: Arc<Mutex<State>>) -> std::io::Result<Self> {
         // One pending signal is enough: the next write saves all changes.
         let (changed, changes) = sync_channel(1);
         let thread = std::thread::Builder::new().name("neblo-memory".to_owned());
-        Ok(Self { changed, thread: thread.spawn(move || write_changes(&store, &state, &changes))? })
+        Ok(Self { changed, thread: thread.spawn(move || write_changes(&store, &state, &written, &changes))? })
     }
 }
 
-/// Saves changes until the data directory closes.
-fn write_changes(store: &Store, state: &Mutex<State>, changes: &Receiver<()>) {
+/// Saves changes until the data directory closes. Nobody waits for these saves, so a failure is logged.
+fn write_changes(store: &Store, state: &Mutex<State>, written: &Mutex<State>, changes: &Receiver<()>) {
     while changes.recv().is_ok() {
-        save(store, state);
+        if let Err(error) = save(store, state, written) {
+            tracing::warn!(target: "neblo", %error, "cannot remember the network");
+        }
     }
 }
 
-/// Saves the state as it is now. A failure is logged, and the node continues.
-fn save(store: &Store, state: &Mutex<State>) {
-    // An older state must not be written last.
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _held = ONE_AT_A_TIME.lock();
+/// Saves the state as it is now, unless the database has it.
+fn save(store: &Store, state: &Mutex<State>, written: &Mutex<State>) -> Result<(), StoreError> {
+    let mut written = written.lock();
     let now = state.lock().clone();
-    let encode =
-        || serde_json::Result::Ok([serde_json::to_string(&now.remembered)?, serde_json::to_string(&now.disclosed)?]);
-    match encode()
-        .map(|[remembered, disclosed]| store.set_settings(&[(REMEMBERED, &remembered), (DISCLOSED, &disclosed)]))
-    {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
-        Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
+    if now != *written {
+        let remembered = serde_json::to_string(&now.remembered).map_err(|_| store.row_error("setting"))?;
+        let disclosed = serde_json::to_string(&now.disclosed).map_err(|_| store.row_error("setting"))?;
+        store.set_settings(&[(REMEMBERED, &remembered), (DISCLOSED, &disclosed)])?;
+        *written = now;
     }
+    Ok(())
 }
 
 impl Drop for PersistedState {
@@ -187,7 +187,8 @@ impl PersistedState {
             store.read_json_setting(REMEMBERED, "its first relays, and who is removed until a member tells it")?;
         let disclosed = store.read_json_setting(DISCLOSED, "whether it needs a VPN, and the addresses in its codes")?;
         let state = State { remembered: remembered.unwrap_or_default(), disclosed: disclosed.unwrap_or_default() };
-        Ok(Self { store, state: Arc::new(Mutex::new(state)), writer: Mutex::default() })
+        let written = Arc::new(Mutex::new(state.clone()));
+        Ok(Self { store, state: Arc::new(Mutex::new(state)), written, writer: Mutex::default() })
     }
 
     /// A copy of the current state.
@@ -206,7 +207,7 @@ impl PersistedState {
         drop(state);
         let mut writer = self.writer.lock();
         if writer.is_none() {
-            match Writer::start(self.store.clone(), self.state.clone()) {
+            match Writer::start(self.store.clone(), self.state.clone(), self.written.clone()) {
                 Ok(started) => *writer = Some(started),
                 Err(error) => tracing::warn!(target: "neblo", %error, "cannot remember the network"),
             }
@@ -216,8 +217,8 @@ impl PersistedState {
     }
 
     /// Saves the state at once. Blocks on the disk.
-    pub(super) fn flush(&self) {
-        save(&self.store, &self.state);
+    pub(super) fn flush(&self) -> Result<(), StoreError> {
+        save(&self.store, &self.state, &self.written)
     }
 }
 

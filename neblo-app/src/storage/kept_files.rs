@@ -16,15 +16,12 @@ mod folder;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use neblo_platform::{
-    durable::{sync, sync_folder_of},
-    rename::rename,
-};
+use neblo_durable::{Durability, replace_file, replace_file_with};
 
 #[cfg(test)]
 pub(crate) use self::folder::CAPACITY;
@@ -176,7 +173,7 @@ impl KeptFiles {
 
     /// Saves the list of a folder, or an empty file.
     pub(crate) fn save_content(&self, root: &Root, bytes: &[u8]) -> io::Result<()> {
-        replace_file(&self.locate(root), bytes, true)
+        replace_file(&self.locate(root), bytes)
     }
 
     pub(crate) fn read_manifest(&self, root: &Root) -> Option<Manifest> {
@@ -185,7 +182,7 @@ impl KeptFiles {
 
     pub(crate) fn save_attributes(&self, root: &Root, attributes: &[Attributes]) -> io::Result<()> {
         let bytes = cbor::encode(&attributes, MAX_ATTRIBUTES).map_err(io::Error::other)?;
-        fs::write(self.locate(root).with_extension("attributes"), bytes)
+        replace_file(&self.locate(root).with_extension("attributes"), &bytes)
     }
 
     pub(crate) fn read_attributes(&self, root: &Root) -> Vec<Attributes> {
@@ -215,7 +212,8 @@ impl KeptFiles {
         if read_file(&path, MAX_RECORD).is_some_and(|saved| saved == bytes) {
             return Ok(());
         }
-        self.create().and_then(|()| replace_file(&path, &bytes, is_synced))
+        let durability = if is_synced { Durability::Durable } else { Durability::Lazy };
+        self.create().and_then(|()| replace_file_with(&path, &bytes, durability))
     }
 
     pub(crate) fn remove_record(&self, id: LeaseId) -> io::Result<()> {
@@ -250,21 +248,6 @@ impl KeptFiles {
 fn read_file(path: &Path, max_len: usize) -> Option<Vec<u8>> {
     fs::metadata(path).ok().filter(|found| found.is_file() && found.len() <= max_len as u64)?;
     fs::read(path).ok()
-}
-
-/// Writes a file in one step, so that a crash leaves the old or the new one.
-fn replace_file(path: &Path, bytes: &[u8], is_synced: bool) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let write = || {
-        let mut file = fs::File::create(&temporary)?;
-        file.write_all(bytes)?;
-        if is_synced { sync(&file) } else { Ok(()) }
-    };
-    write().and_then(|()| rename(&temporary, path)).inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    if is_synced {
-        sync_folder_of(path);
-    }
-    Ok(())
 }
 
 /// Reads the hash with which a name begins.

@@ -91,6 +91,7 @@ pub(crate) enum Signal {
     Terminate,
     HangUp,
     Kill,
+    Abort,
     Stop,
     Continue,
 }
@@ -102,6 +103,7 @@ impl Signal {
             Self::Terminate => process::Signal::TERM,
             Self::HangUp => process::Signal::HUP,
             Self::Kill => process::Signal::KILL,
+            Self::Abort => process::Signal::ABORT,
             Self::Stop => process::Signal::STOP,
             Self::Continue => process::Signal::CONT,
         };

@@ -1,5 +1,6 @@
 //! Tests keepers: a circle of a publisher, a keeper and friends who download.
 
+mod failed_saves;
 mod lasting;
 mod later;
 mod privacy;

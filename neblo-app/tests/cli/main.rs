@@ -10,6 +10,8 @@ mod background;
 mod catalogue;
 mod choices;
 mod circles;
+mod crashes;
+mod damage;
 mod endings;
 mod failures;
 mod fetched;

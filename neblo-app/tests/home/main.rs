@@ -54,6 +54,8 @@ mod person;
 #[cfg(target_os = "linux")]
 mod places;
 #[cfg(target_os = "linux")]
+mod power_cuts;
+#[cfg(target_os = "linux")]
 mod probe;
 #[cfg(target_os = "linux")]
 mod programs;
@@ -105,6 +107,7 @@ fn main() -> std::process::ExitCode {
         friends::relayed_friends: [Lab],
         drawn::two_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA],
         drawn::odd_vpns_hide_their_homes: [Lab, MINIUPNPD, DNSMASQ],
+        power_cuts::each_command_outlasts_a_power_cut: [Lab, Program("mkfs.ext4")],
         recipes::a_node_is_tied_to_its_vpn: [Lab, MINIUPNPD, DNSMASQ],
         recipes::a_node_hides_its_home_and_needs_its_vpn: [Lab, MINIUPNPD],
         recipes::a_message_tells_a_new_address: [Lab, MINIUPNPD, CONNTRACK],

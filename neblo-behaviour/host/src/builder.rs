@@ -165,6 +165,7 @@ impl Builder {
         let addresses = membership.check_message((&self.identity, &self.saved), message)?;
         membership.add_addresses(&mut self.saved, &addresses);
         self.storage.save(&self.saved);
+        self.storage.flush()?;
         self.save_membership(membership)
     }
 

@@ -1,7 +1,7 @@
 //! A storage in a folder.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use data_encoding::HEXLOWER;
 use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::topic::PostRecord;
+use neblo_durable::{create_folder, replace_file};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -26,10 +27,27 @@ const POSTS: &str = "posts";
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    /// The state that the writer saves next.
-    latest: Arc<Mutex<StateFile>>,
+    state: Arc<StateWriter>,
     writer: Option<(SyncSender<()>, JoinHandle<()>)>,
     lock: File,
+}
+
+/// Saves the latest state, for the writer's thread and for [`Storage::flush`].
+#[derive(Debug)]
+struct StateWriter {
+    path: PathBuf,
+    /// The state that is not on the disk yet.
+    unsaved: Mutex<Option<StateFile>>,
+    /// An older state must not be written last.
+    writing: Mutex<()>,
+}
+
+impl StateWriter {
+    fn write(&self) -> Result<(), Error> {
+        let _alone = self.writing.lock();
+        let Some(state) = self.unsaved.lock().take() else { return Ok(()) };
+        write_json(&self.path, &state).inspect_err(|_| _ = self.unsaved.lock().get_or_insert(state))
+    }
 }
 
 impl Folder {
@@ -53,22 +71,23 @@ impl Folder {
     fn try_open(path: &Path) -> io::Result<Self> {
         // The program may change its working directory later.
         let path = std::path::absolute(path)?;
-        fs::create_dir_all(&path)?;
+        create_folder(&path, |path| fs::create_dir_all(path))?;
         let lock = File::options().create(true).append(true).read(true).open(path.join("lock"))?;
         lock.try_lock().map_err(|error| io::Error::other(format!("another node may use it: {error}")))?;
         // One pending signal is enough: the next write saves all changes.
-        let ((changed, changes), latest) = (sync_channel(1), Arc::<Mutex<StateFile>>::default());
-        let (file, state) = (path.join(STATE), latest.clone());
+        let (changed, changes) = sync_channel(1);
+        let state =
+            Arc::new(StateWriter { path: path.join(STATE), unsaved: Mutex::default(), writing: Mutex::default() });
+        let writer = state.clone();
         let write = move || {
             while changes.recv().is_ok() {
-                let now = state.lock().clone();
-                if let Err(error) = write_json(&file, &now) {
+                if let Err(error) = writer.write() {
                     tracing::warn!(target: "neblo", %error, "cannot remember the network");
                 }
             }
         };
         let thread = std::thread::Builder::new().name("neblo-folder".to_owned()).spawn(write)?;
-        Ok(Self { path, latest, writer: Some((changed, thread)), lock })
+        Ok(Self { path, state, writer: Some((changed, thread)), lock })
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
@@ -98,7 +117,8 @@ impl Storage for Folder {
             return Keypair::from_protobuf_encoding(&bytes).map_err(|error| explain(&path, error));
         }
         let key = Keypair::generate_ed25519();
-        write_whole(&path, &key.to_protobuf_encoding().map_err(|error| explain(&path, error))?)?;
+        let bytes = key.to_protobuf_encoding().map_err(|error| explain(&path, error))?;
+        replace_file(&path, &bytes).map_err(|error| explain(&path, error))?;
         Ok(key)
     }
 
@@ -117,8 +137,12 @@ impl Storage for Folder {
     }
 
     fn save(&self, state: &SavedState) {
-        *self.latest.lock() = state.clone().into();
+        *self.state.unsaved.lock() = Some(state.clone().into());
         let _is_pending = self.writer.as_ref().map(|(changed, _)| changed.try_send(()));
+    }
+
+    fn flush(&self) -> Result<(), Error> {
+        self.state.write()
     }
 
     fn load_posts(&self) -> Option<Vec<Vec<u8>>> {
@@ -135,19 +159,8 @@ fn explain(path: &Path, error: impl std::fmt::Display) -> Error {
 }
 
 fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {
-    write_whole(path, &serde_json::to_vec(value).map_err(|error| explain(path, error))?)
-}
-
-/// Replaces a file, so that a crash leaves the old one or the new one.
-fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let write = || -> io::Result<()> {
-        let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
-        file.write_all(bytes)?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        Ok(())
-    };
-    write().map_err(|error| explain(path, error))
+    let bytes = serde_json::to_vec(value).map_err(|error| explain(path, error))?;
+    replace_file(path, &bytes).map_err(|error| explain(path, error))
 }
 
 /// A [`SavedState`] as JSON.
@@ -221,5 +234,18 @@ mod tests {
         assert_eq!((folder.load(), folder.load_identity().unwrap().public()), (state, identity));
         fs::write(dir.path().join(MEMBERSHIP), "{").unwrap();
         assert!(folder.load_membership().is_err());
+    }
+
+    #[test]
+    fn a_flush_fails_until_the_state_is_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = Folder::open(dir.path()).unwrap();
+        fs::create_dir(dir.path().join(STATE)).unwrap();
+        let state = SavedState { circle: vec![1, 2], ..SavedState::default() };
+        folder.save(&state);
+        assert!(folder.flush().unwrap_err().to_string().contains(STATE));
+        fs::remove_dir(dir.path().join(STATE)).unwrap();
+        folder.flush().unwrap();
+        assert_eq!(folder.load(), state);
     }
 }

@@ -262,13 +262,14 @@ impl Host {
         self.0.shared.save(change);
     }
 
-    /// Remembers that the user gives out this node's addresses among these. The node may tell them from now on.
-    pub(crate) fn record_given_out(&self, addresses: &[Multiaddr]) {
+    /// Remembers that the user gives out this node's addresses among these. The node may tell them from now on. Blocks on the disk.
+    pub(crate) fn record_given_out(&self, addresses: &[Multiaddr]) -> Result<(), Error> {
         let own = addresses.iter().filter(|address| find_peer(address) == Some(self.peer_id()));
         let hosts = own.filter(|address| is_public_endpoint(address)).filter_map(ip);
         self.change_saved(|saved| saved.add_given_out(hosts));
         // With a full queue, the task wakes anyway.
         let _is_full = self.0.requests.try_send(Request::Review);
+        self.0.shared.flush()
     }
 
     /// Returns whether this node meets its friends through IPFS.

@@ -1,10 +1,11 @@
 //! Saves the records of posts as files.
 
 use std::fs;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use neblo_behaviour::topic::{MAX_POST, PostRecord};
+use neblo_durable::{Durability, create_folder, replace_file_with, sync_folder_of};
 
 use crate::error::Error;
 
@@ -25,8 +26,10 @@ impl PostFiles {
     pub fn load(&self) -> Vec<Vec<u8>> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         let is_record = |entry: &fs::DirEntry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
             // A crash may have left a temporary file.
-            !entry.file_name().to_string_lossy().starts_with('.')
+            !name.starts_with('.')
+                && !name.ends_with(".new")
                 && entry.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_RECORD)
         };
         entries.filter(is_record).filter_map(|entry| fs::read(entry.path()).ok()).collect()
@@ -46,17 +49,13 @@ impl PostFiles {
         // Other users of the computer must not see when posts have arrived.
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut folders, 0o700);
-        folders.recursive(true).create(&self.0)?;
+        create_folder(&self.0, |folder| folders.recursive(true).create(folder))?;
         for (record, bytes) in records.iter().filter_map(|record| Some((record, record.bytes.as_ref()?))) {
-            let mut file = tempfile::NamedTempFile::new_in(&self.0)?;
-            file.write_all(bytes)?;
-            if record.needs_sync {
-                file.as_file().sync_all()?;
-            }
-            file.persist(self.0.join(&record.name))?;
+            let durability = if record.needs_sync { Durability::Batched } else { Durability::Lazy };
+            replace_file_with(&self.0.join(&record.name), bytes, durability)?;
         }
-        if records.iter().any(|record| record.needs_sync) {
-            let _is_windows = fs::File::open(&self.0).and_then(|folder| folder.sync_all());
+        if let Some(record) = records.iter().find(|record| record.needs_sync) {
+            sync_folder_of(&self.0.join(&record.name))?;
         }
         for record in records.iter().filter(|record| record.bytes.is_none()) {
             match fs::remove_file(self.0.join(&record.name)) {

@@ -16,7 +16,7 @@ pub trait Storage: std::fmt::Debug + Send + Sync + 'static {
     /// Returns the membership of the node, if it has one.
     fn load_membership(&self) -> Result<Option<Membership>, Error>;
 
-    /// Saves it, and returns once it would survive a crash.
+    /// Saves it, and returns once it would survive a power cut.
     fn save_membership(&self, membership: &Membership) -> Result<(), Error>;
 
     /// Returns the last saved state, or the default at the first start.
@@ -24,6 +24,14 @@ pub trait Storage: std::fmt::Debug + Send + Sync + 'static {
 
     /// Saves a state that has changed. The swarm waits meanwhile, so write to a disk on another thread.
     fn save(&self, state: &SavedState);
+
+    /// Returns once the last state that [`save`](Self::save) has got would survive a power cut.
+    ///
+    /// The host calls it before it reports a removal, a closing or a code as done. The default does nothing. That is right only if `save`
+    /// itself is durable.
+    fn flush(&self) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// Returns the content of all records of posts. [`PostFiles`](crate::PostFiles) implements this method and the next.
     ///

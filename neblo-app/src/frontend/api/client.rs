@@ -133,12 +133,11 @@ impl Client {
         sender.send_request(request).await.map_err(|_| cut_off())
     }
 
-    /// Fails if the node answers no request at all. The system still accepts connections for a suspended process.
-    async fn check_awake(&self) -> Result<(), Problem> {
+    /// Fails unless the node answers. The system still accepts connections for a process that is suspended, or was just killed.
+    pub(crate) async fn check_awake(&self) -> Result<(), Problem> {
         let request = Request::get("/v1/peers").header("host", "neblo").body(create_body(Bytes::new()));
         match timeout(CHECK_AFTER, self.send(request.map_err(|error| malformed(&error))?)).await {
-            // If the node has ended, the other request fails too.
-            Ok(_) => Ok(()),
+            Ok(answer) => answer.map(drop),
             Err(_) => Err(Problem::new(
                 Code::NotRunning,
                 format!("the node in the data directory {} runs, but does not answer", self.data_dir.display()),

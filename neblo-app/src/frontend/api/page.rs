@@ -88,7 +88,7 @@ pub(super) async fn create_download_folder(State(service): State<Service>) -> An
 
 pub(super) async fn add_pending(service: State<Service>, Json(request): Json<WishRequest>) -> Answer<()> {
     let Json(folder) = create_download_folder(service.clone()).await?;
-    Ok(Json(service.downloads.add_pending(request, &folder)?))
+    Ok(Json(service.downloads.add_pending(request, &folder).await?))
 }
 
 pub(super) async fn resume(State(service): State<Service>, Json(TransferId { id }): Json<TransferId>) -> Answer<()> {

@@ -380,9 +380,8 @@ async fn wishes(State(service): State<Service>) -> Json<Vec<ListedWish>> {
     Json(service.downloads.list_pending())
 }
 
-async fn remove_pending(State(service): State<Service>, Json(target): Json<String>) -> Json<()> {
-    service.downloads.remove_pending(&target);
-    Json(())
+async fn remove_pending(State(service): State<Service>, Json(target): Json<String>) -> Answer<()> {
+    Ok(Json(service.downloads.remove_pending(&target).await?))
 }
 
 async fn missing_transfers(State(service): State<Service>) -> Answer<Vec<u64>> {

@@ -10,12 +10,15 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use neblo_durable::{create_folder, remove_file, replace_file, sync_all_below};
 use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, terminal::find_user_id};
 
-use super::data_dir::{DataDirs, claim, find_default_network, is_running, read_network};
-use super::{Env, background, last_start::read_reach_args, stop::stop_node};
+use super::data_dir::{DataDirs, check_settings, claim, find_default_network, is_running, probe_node, read_network};
+use super::{
+    Env, background, crash::cancel_restart, last_start::read_reach_args, stop::stop_node, supervisor::LOG_FILE,
+};
 use crate::{
-    config::{Config, Overrides},
+    config::{Config, Overrides, Settings},
     frontend::{
         api::{Client, CommandStatus, Reached},
         foreground::circle_notices::OPEN_NETWORK,
@@ -139,7 +142,7 @@ impl Autostart {
                 .map(str::to_owned)
                 .chain(read_reach_args(data_dir)?)
                 .collect(),
-            log: data_dir.join(background::LOG_FILE),
+            log: data_dir.join(LOG_FILE),
             user: find_user_id(),
             network,
         };
@@ -163,7 +166,8 @@ impl Autostart {
         if is_on != switched.is_ok() {
             delete(file)?;
         }
-        switched.map(drop)
+        switched?;
+        sync_links(file)
     }
 }
 
@@ -178,6 +182,7 @@ impl Service {
                 // Reports errors in the settings now, not in a log.
                 let config =
                     Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
+                check_settings(&data_dir, &Settings::load(&data_dir, Overrides::default())?)?;
                 claim_if_free(&data_dir, &unit.network)?;
                 if config.secret.is_none() {
                     env.out.say(format_args!("warning: {OPEN_NETWORK}"));
@@ -186,7 +191,7 @@ impl Service {
                 if save_unit(&file, &unit)? != (MANAGER.text)(&unit) {
                     env.out.say("note: the service's file differs from a new one, and those lines stay");
                 }
-                let was_running = is_running(&data_dir);
+                let was_running = probe_node(&data_dir).await?;
                 if was_running {
                     env.out.say("your node is running: it stops, and starts again as a service");
                     stop_node(&Client::new(&data_dir)).await?;
@@ -196,6 +201,7 @@ impl Service {
                     background::start(env, &data_dir, unit.args.iter().map(Into::into)).await?;
                 }
                 let when = installed?;
+                sync_links(&file)?;
                 let state = match wait_for_socket(&data_dir, MANAGER.starts_within).await {
                     true => "runs",
                     false => "does not answer yet",
@@ -214,10 +220,12 @@ impl Service {
                         .hint("`neblo stop` ends a node that runs without one"));
                 }
                 run_steps(env.out, &(MANAGER.remove)(&file, &unit))?;
-                if is_running(&data_dir) {
+                cancel_restart(&data_dir)?;
+                if probe_node(&data_dir).await? {
                     stop_node(&Client::new(&data_dir)).await?;
                 }
                 delete(&file)?;
+                sync_links(&file)?;
                 env.out
                     .say(format_args!("your node is stopped, and no longer starts {}; its data stays", MANAGER.when));
             }
@@ -278,13 +286,21 @@ fn save_unit(file: &Path, unit: &Unit) -> Result<String, Problem> {
 
 fn save(file: &Path, text: &str) -> Result<(), Problem> {
     let folder = file.parent().unwrap_or(file);
-    std::fs::create_dir_all(folder)
-        .and_then(|()| std::fs::write(file, text))
+    // A symbolic link stays.
+    let target = std::fs::canonicalize(file).unwrap_or_else(|_| file.to_owned());
+    create_folder(folder, |folder| std::fs::create_dir_all(folder))
+        .and_then(|()| replace_file(&target, text.as_bytes()))
         .map_err(|error| Problem::failed(format!("cannot write {}: {error}", file.display())))
 }
 
 fn delete(file: &Path) -> Result<(), Problem> {
-    std::fs::remove_file(file).map_err(|error| Problem::failed(format!("cannot delete {}: {error}", file.display())))
+    remove_file(file).map_err(|error| Problem::failed(format!("cannot delete {}: {error}", file.display())))
+}
+
+/// Syncs the links by which the service manager has turned the service on or off. They lie below the folder of its file.
+fn sync_links(file: &Path) -> Result<(), Problem> {
+    let folder = file.parent().unwrap_or(file);
+    sync_all_below(folder).map_err(|error| Problem::failed(format!("cannot write to {}: {error}", folder.display())))
 }
 
 /// Returns when the node starts, if these steps install it.

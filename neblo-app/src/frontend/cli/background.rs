@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -11,22 +11,21 @@ use neblo_platform::{process, rights::create_private_options};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::{Env, data_dir::is_running};
+use super::{
+    Env,
+    crash::Crash,
+    data_dir::{STARTS_WITHIN, probe_node},
+    supervisor::{DETACHED, LOG_FILE, SUPERVISES},
+};
 use crate::{
     frontend::{api::Client, output::wait_for_message},
     problem::{Code, Problem},
 };
 
-/// Tells a process that it is the node in the background.
-pub(super) const DETACHED: &str = "NEBLO_DETACHED";
-/// The file in the data directory with the messages of such a node.
-pub(super) const LOG_FILE: &str = "neblo.log";
 /// A log of this size is put aside, in place of the last one. A node writes a few lines a day, so this lasts for years.
 const MAX_LOG: u64 = 1 << 20;
 /// Interval at which a node looks at the size of its log, while it writes messages.
 const CHECK_LOG_EVERY: Duration = Duration::from_secs(5);
-/// Time for a node to open its sockets. A slow disk with a large database may need most of it.
-const STARTS_WITHIN: Duration = Duration::from_secs(60);
 /// Bytes of the log that a failed start shows.
 const SHOWN: u64 = 4_096;
 
@@ -50,9 +49,9 @@ pub(super) fn is_detached() -> bool {
     std::env::var_os(DETACHED).is_some()
 }
 
-/// Runs `neblo ARGS` as a node in the background. Returns once it answers.
+/// Runs `neblo ARGS` as a node in the background, below a supervisor. Returns once it answers.
 pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<Item = OsString>) -> Result<(), Problem> {
-    if is_running(data_dir) {
+    if probe_node(data_dir).await? {
         env.out.say(format_args!(
             "your node is running already; new options need a restart: {}, then this command again",
             env.write_command("stop")
@@ -63,10 +62,11 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
     let failed = |error: std::io::Error| Problem::failed(format!("cannot start the node in the background: {error}"));
     let (log, begins) = open_log(&log_path).map_err(failed)?;
     let mut command = Command::new(process::find_program().map_err(failed)?);
-    command.args(args).env(DETACHED, "1").stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log);
-    let mut child = process::start_detached(&mut command).map_err(failed)?;
-    wait_for_start(&mut child, data_dir, &log_path, begins).await?;
-    let started = Started { pid: child.id(), data_dir: data_dir.to_owned(), log: log_path };
+    command.args(args).env(SUPERVISES, data_dir).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
+    let mut supervisor = process::start_detached(&mut command).map_err(failed)?;
+    let pid = read_process_id(&mut supervisor);
+    wait_for_start(&mut supervisor, data_dir, begins, pid.as_ref().ok().copied()).await?;
+    let started = Started { pid: pid.map_err(failed)?, data_dir: data_dir.to_owned(), log: log_path };
     env.out.data(&started, |started| {
         format!(
             "your node runs in the background; its messages go to {}\n`{}` shows how it is doing, `{}` ends it",
@@ -79,12 +79,26 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
     Ok(())
 }
 
-async fn wait_for_start(child: &mut Child, data_dir: &Path, log: &Path, begins: u64) -> Result<(), Problem> {
-    let deadline = Instant::now() + STARTS_WITHIN;
-    while !is_running(data_dir) {
-        if let Ok(Some(status)) = child.try_wait() {
+/// Reads the process id of the node, which its supervisor prints at once.
+fn read_process_id(supervisor: &mut Child) -> std::io::Result<u32> {
+    let output = supervisor.stdout.take().ok_or(std::io::ErrorKind::BrokenPipe)?;
+    let mut line = String::new();
+    BufReader::new(output).read_line(&mut line)?;
+    line.trim().parse().map_err(std::io::Error::other)
+}
+
+/// `begins` is the place in the log where this start begins, and `pid` is the process id of the node.
+async fn wait_for_start(supervisor: &mut Child, data_dir: &Path, begins: u64, pid: Option<u32>) -> Result<(), Problem> {
+    let (deadline, log) = (Instant::now() + STARTS_WITHIN, data_dir.join(LOG_FILE));
+    while Client::new(data_dir).check_awake().await.is_err() {
+        if let Some(crash) = Crash::read(data_dir)
+            && Some(crash.pid) == pid
+        {
+            return Err(Problem::failed(crash.describe()));
+        }
+        if let Ok(Some(status)) = supervisor.try_wait() {
             let code = status.code().and_then(Code::from_exit).unwrap_or(Code::Failed);
-            return Err(Problem::new(code, find_error(&read_end(log, begins))));
+            return Err(Problem::new(code, find_error(&read_end(&log, begins))));
         }
         if Instant::now() > deadline {
             return Err(Problem::new(Code::Unreachable, "the node has not opened its sockets yet")

@@ -4,19 +4,25 @@
 //! after them. A file in each directory names its network.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use neblo_platform::{desktop::find_data_folder, rights::write_private_file, socket::is_listening};
+use neblo_durable::replace_file;
+use neblo_platform::{desktop::find_data_folder, socket::is_listening};
+use tokio::time::{Instant, sleep};
 
 use crate::{
-    config::{CONFIG_FILE, Config, settings},
+    config::{CONFIG_FILE, Config, Settings, check_network, settings},
     formats::network::shorten_title,
-    frontend::api::{advise_start, socket_path},
-    node::{DataDir, IDENTITY_FILE},
+    frontend::api::{Client, advise_start, socket_path},
+    node::{DataDir, IDENTITY_FILE, integrity},
     problem::{Code, Problem},
+    storage::store::is_locked,
 };
 
 /// The file that names the networks of a directory, one per line. Early versions could use a directory for several.
 const OWNERS_FILE: &str = "network";
+/// Time for a node to start or to end. A slow disk with a large database may need most of it.
+pub(super) const STARTS_WITHIN: Duration = Duration::from_secs(60);
 
 /// The data directories that a command may use.
 #[derive(Clone, Debug)]
@@ -145,7 +151,7 @@ pub(super) fn claim(dir: &Path, network: &str) -> Result<(), Problem> {
     if !is_free_for(&owners, network) {
         return Err(explain_foreign_dir(dir, &owners, network));
     }
-    if written.is_some_and(|written| !written.is_empty()) {
+    if written.is_some() {
         return Ok(());
     }
     if owners.is_empty() {
@@ -153,7 +159,7 @@ pub(super) fn claim(dir: &Path, network: &str) -> Result<(), Problem> {
     }
     // Creates the directory, readable only by its owner, and checks that no node uses it.
     let data = DataDir::open(dir)?;
-    write_private_file(&data.path().join(OWNERS_FILE), &(owners.join("\n") + "\n")).map_err(|error| {
+    replace_file(&data.path().join(OWNERS_FILE), (owners.join("\n") + "\n").as_bytes()).map_err(|error| {
         Problem::failed(format!("cannot write to the data directory {}: {error}", dir.display()))
             .hint("check that you may write there and that the disk has room")
     })
@@ -168,6 +174,11 @@ fn find_owners(dir: &Path) -> Result<Vec<String>, Problem> {
     if let Some(owners) = read_owners(dir) {
         return Ok(owners);
     }
+    let path = dir.join(OWNERS_FILE);
+    if std::fs::read(&path).is_ok_and(|bytes| !bytes.trim_ascii().is_empty()) {
+        return Err(Problem::failed(format!("the file {} is damaged: it names no network", path.display()))
+            .hint("delete it; the node then takes the name from its settings and its database"));
+    }
     if !dir.join(IDENTITY_FILE).exists() {
         return Ok(Vec::new());
     }
@@ -179,9 +190,20 @@ fn find_owners(dir: &Path) -> Result<Vec<String>, Problem> {
     Ok(owners)
 }
 
+/// Returns `None` if the file is missing, empty or damaged.
 fn read_owners(dir: &Path) -> Option<Vec<String>> {
     let text = std::fs::read_to_string(dir.join(OWNERS_FILE)).ok()?;
-    Some(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
+    let owners: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
+    let is_valid = !owners.is_empty() && owners.iter().all(|owner| check_network(owner).is_ok());
+    Some(owners).filter(|_| is_valid)
+}
+
+/// Refuses damaged settings before a command writes to them. The node compares the rest when it starts.
+pub(super) fn check_settings(dir: &Path, settings: &Settings) -> Result<(), Problem> {
+    if settings.secret.is_some() || !dir.join(IDENTITY_FILE).exists() || is_locked(dir) {
+        return Ok(());
+    }
+    integrity::check_settings(dir, DataDir::open(dir)?.store(), settings)
 }
 
 /// The directory of another network.
@@ -207,9 +229,28 @@ fn is_sibling(dir: &Path, path: &Path) -> bool {
     read_owners(path).is_some_and(|owners| owners.iter().any(|owner| name_sibling(dir, owner) == path))
 }
 
-/// Whether a running node uses this directory.
+/// Whether a node listens in this directory. It may have been killed a moment ago, so decide about a start with [`probe_node`].
 pub(super) fn is_running(dir: &Path) -> bool {
     is_listening(&socket_path(dir))
+}
+
+/// Returns whether a node answers in this directory. While one starts or ends, it waits. So `false` means that the directory is free.
+pub(super) async fn probe_node(dir: &Path) -> Result<bool, Problem> {
+    let deadline = Instant::now() + STARTS_WITHIN;
+    loop {
+        let Err(problem) = Client::new(dir).check_awake().await else { return Ok(true) };
+        if !is_locked(dir) {
+            return Ok(false);
+        }
+        if problem.code != Code::NotRunning {
+            return Err(problem);
+        }
+        if Instant::now() > deadline {
+            // It names the process that has the directory.
+            return DataDir::open(dir).map(|_| false);
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
 }
 
 fn explain_foreign_dir(dir: &Path, owners: &[String], network: &str) -> Problem {

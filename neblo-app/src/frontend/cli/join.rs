@@ -13,7 +13,7 @@ use super::{
     Env,
     ask::{Answered, ask},
     background,
-    data_dir::{DataDirs, claim, is_running, read_network},
+    data_dir::{DataDirs, claim, probe_node, read_network},
     input::read_input,
     last_start::{save_reach_args, write_reach_args},
     running::run_node,
@@ -76,7 +76,7 @@ impl Join {
         check_network_option(env, network)?;
         let data_dir = env.data_dirs.choose_for_node(Some(network))?;
         let client = Client::new(&data_dir);
-        let is_here = is_running(&data_dir) && read_network(&data_dir) == *network;
+        let is_here = probe_node(&data_dir).await? && read_network(&data_dir) == *network;
         let only_needs_addresses = match &pasted {
             Pasted::Recovery(_) => {
                 return Err(
@@ -129,7 +129,7 @@ impl Join {
             );
             confirm(env.out, &leaks, "--accept-paper-policy")?;
         }
-        if is_running(data_dir) {
+        if probe_node(data_dir).await? {
             stop_newcomer(env, data_dir, network).await?;
         }
         // Reports errors in the settings before anything is written.
@@ -198,7 +198,12 @@ pub(super) async fn report_entry(out: Output, client: &Client) -> Result<(), Pro
 /// Saves a pasted text in the data directory. Its user has agreed to its path policy.
 pub(super) fn accept(data_dir: &Path, pasted: &Pasted, same_network: bool, out: Output) -> Result<(), Problem> {
     let network = pasted.network();
-    let builder = prepare_to_accept(data_dir, network)?;
+    let secret = match pasted {
+        Pasted::Invitation(code) => code.network.secret,
+        Pasted::Recovery(text) => text.network().secret,
+        Pasted::Addresses(_) => None,
+    };
+    let builder = prepare_to_accept(data_dir, network, secret)?;
     let accepted = match pasted {
         Pasted::Invitation(code) => builder.allow_paper_policy(true).allow_merge(same_network).accept(code),
         Pasted::Addresses(message) => builder.accept_addresses(message),

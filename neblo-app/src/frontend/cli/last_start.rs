@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use neblo_platform::rights::write_private_file;
+use neblo_durable::{remove_file, replace_file};
 
 use super::data_dir::is_running;
 use crate::{config::Overrides, problem::Problem};
@@ -23,10 +23,9 @@ pub(super) fn save_reach_args(data_dir: &Path, args: &[String]) -> Result<(), Pr
     let saved = match args {
         // This start will fail, and the running node keeps its options.
         _ if is_running(data_dir) => Ok(()),
-        [] => std::fs::remove_file(&path)
-            .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }),
+        [] => remove_file(&path),
         args if read_reach_args(data_dir).is_ok_and(|saved| args == saved) => Ok(()),
-        args => write_private_file(&path, &args.join("\n")),
+        args => replace_file(&path, args.join("\n").as_bytes()),
     };
     saved.map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))
 }

@@ -7,6 +7,7 @@ mod background;
 mod batch;
 mod browse;
 mod connect;
+mod crash;
 mod data_dir;
 mod demo;
 mod expose;
@@ -31,6 +32,7 @@ mod running;
 mod search;
 mod status;
 mod stop;
+mod supervisor;
 mod tokens;
 mod transfers;
 mod typed;
@@ -46,11 +48,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
-use neblo_platform::desktop::USUAL_DATA_FOLDER;
+use neblo_platform::{desktop::USUAL_DATA_FOLDER, process::PANIC_EXIT};
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 use self::{
-    data_dir::{DataDirs, read_network},
+    data_dir::{DataDirs, is_running, read_network},
     other_circle::Stake,
 };
 use crate::{
@@ -233,6 +235,17 @@ impl Env {
         }
     }
 
+    /// Adds the last crash to the problem that no node runs.
+    fn explain_absence(&self, problem: Problem) -> Problem {
+        if problem.code != Code::NotRunning {
+            return problem;
+        }
+        match self.data_dirs.choose_for_node(self.network.as_deref()) {
+            Ok(dir) if !is_running(&dir) => crash::explain_absence(&dir, problem),
+            _ => problem,
+        }
+    }
+
     /// Runs `work`. If it takes long, prints `what`.
     async fn say_if_slow<T>(&self, what: &str, work: impl Future<Output = T>) -> T {
         tokio::pin!(work);
@@ -255,7 +268,8 @@ impl Env {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    if let Some(code) = crate::storage::thumbnails::run_as_decoder().or_else(visit::run_as_probe) {
+    let helper = crate::storage::thumbnails::run_as_decoder().or_else(visit::run_as_probe);
+    if let Some(code) = helper.or_else(supervisor::run_as_supervisor) {
         return code;
     }
     let args = typed::mark_names(std::env::args_os(), &command());
@@ -289,7 +303,9 @@ pub fn main() -> ExitCode {
         Err(error) => {
             let problem = error.downcast::<Problem>().unwrap_or_else(|error| Problem::failed(format!("{error:#}")));
             out.problem(&problem);
-            ExitCode::from(autostart::choose_exit(problem.code))
+            // A task's panic may end the node in order. The supervisor takes that for a crash all the same.
+            let has_crashed = background::is_detached() && output::has_panicked();
+            ExitCode::from(if has_crashed { PANIC_EXIT } else { autostart::choose_exit(problem.code) })
         }
     };
     output::finish();
@@ -349,7 +365,7 @@ fn run(mut cli: Cli, out: Output) -> anyhow::Result<()> {
     });
     // A blocking task may still be reading a file. Do not wait for it.
     runtime.shutdown_background();
-    Ok(done?)
+    Ok(done.map_err(|problem| env.explain_absence(problem))?)
 }
 
 /// Runs a command until it completes or the user presses Ctrl-C.

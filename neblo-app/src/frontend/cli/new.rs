@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Env, background,
-    data_dir::{claim, is_running},
+    data_dir::{claim, probe_node},
     invite::Invite,
     join::write_node_args,
     up::{ReachArgs, save_meeting},
@@ -57,7 +57,7 @@ impl New {
         check_title(&title)?;
         let name = &shorten_title(&title);
         let data_dir = env.data_dirs.choose_for_node(Some(name))?;
-        if is_running(&data_dir) || was_used(&data_dir, name)? {
+        if probe_node(&data_dir).await? || was_used(&data_dir, name)? {
             return Err(Problem::usage(format!("you are already in a network named {name}"))
                 .hint(format!("choose another name, or start your node there: neblo up --network {name}")));
         }

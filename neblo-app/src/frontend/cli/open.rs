@@ -7,11 +7,12 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use neblo_durable::{Durability, persist};
 use neblo_page::Page;
 use neblo_platform::desktop::find_home;
 
 use self::welcome::Welcome;
-use super::data_dir::{is_running, read_network};
+use super::data_dir::{probe_node, read_network};
 use super::{Env, background};
 use crate::{
     frontend::{
@@ -54,7 +55,7 @@ pub(super) struct Open {
 impl Open {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = match env.client() {
-            Ok(client) if is_running(client.data_dir()) => client,
+            Ok(client) if probe_node(client.data_dir()).await? => client,
             // The page leads to the other circles.
             Err(_) if env.network.is_none() && !self.print && env.data_dirs.list_used().len() > 1 => {
                 start_node(env).await?
@@ -110,7 +111,7 @@ async fn start_node(env: &Env) -> Result<Client, Problem> {
     if !data_dir.join(IDENTITY_FILE).exists() {
         return Err(explain_no_network());
     }
-    if is_running(data_dir) {
+    if probe_node(data_dir).await? {
         return Ok(Client::new(data_dir));
     }
     let args = ["up", "--background", "--network", &read_network(data_dir), "--data-dir"].map(OsString::from);
@@ -133,7 +134,7 @@ fn write_entrance(folder: &Path, address: &str) -> Result<PathBuf, Problem> {
     let write = || {
         let mut file = tempfile::NamedTempFile::new_in(&folder)?;
         write!(file, r#"<!doctype html><title>NEBLO</title><meta http-equiv="refresh" content="0; url={address}">"#)?;
-        file.persist(&path).map_err(|failed| failed.error)
+        persist(file, &path, Durability::Lazy)
     };
     write().map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))?;
     Ok(path)

@@ -7,7 +7,7 @@ use neblo_host::{RecoveryText, code::CodeError};
 
 use super::{
     Env, background,
-    data_dir::{claim, is_running},
+    data_dir::{claim, probe_node},
     input::read_input,
     join::{accept, check_network_option, report_entry, stop_newcomer, write_node_args},
     up::{ReachArgs, save_meeting},
@@ -62,7 +62,7 @@ impl Recover {
         let network = text.network().name.clone();
         check_network_option(env, &network)?;
         let data_dir = env.data_dirs.choose_for_node(Some(&network))?;
-        if is_running(&data_dir) {
+        if probe_node(&data_dir).await? {
             stop_newcomer(env, &data_dir, &network).await?;
         }
         // Reports errors in the settings before anything is written.

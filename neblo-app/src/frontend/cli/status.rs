@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use clap::Args;
 use libp2p::Multiaddr;
+use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::Env;
+use super::{Env, crash::Crash};
 use crate::{
     formats::{
         codes::address::Reach,
@@ -45,6 +46,15 @@ pub(super) struct Status {
     details: bool,
 }
 
+/// The node's status, with what only its supervisor knows.
+#[derive(Serialize)]
+struct Report<'a> {
+    #[serde(flatten)]
+    status: &'a api::CommandStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_crash: Option<Crash>,
+}
+
 impl Status {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let begun = Instant::now();
@@ -69,7 +79,12 @@ impl Status {
             }
             sleep(Duration::from_millis(100)).await;
         };
-        env.out.data(&told, if self.details { describe_details } else { describe });
+        let last_crash = env.client().ok().and_then(|client| Crash::read_recent(client.data_dir()));
+        env.out.data(&Report { status: &told, last_crash }, |Report { status, last_crash }| {
+            let mut text = if self.details { describe_details(status) } else { describe(status) };
+            text.extend(last_crash.iter().map(|crash| format!("\nrestarted   {}", crash.describe())));
+            text
+        });
         if self.wait_ready.is_some() && !told.ready {
             return Err(explain_wait(&told));
         }

@@ -7,7 +7,7 @@ use clap::Args;
 use neblo_platform::shell::PROCESS_KILLER;
 use tokio::time::{sleep, timeout};
 
-use super::Env;
+use super::{Env, crash::cancel_restart};
 use crate::{
     frontend::api::{Client, NodeNeed, describe_unconfirmed},
     problem::{Code, Problem},
@@ -31,8 +31,16 @@ pub(super) struct Stop {}
 
 impl Stop {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let client = env.client()?;
-        let need = stop_node(&client).await?;
+        let need = match async { stop_node(&env.client()?).await }.await {
+            Err(problem) if problem.code == Code::NotRunning => {
+                // A node that has crashed may be about to start again.
+                if !cancel_restart(&env.data_dirs.choose_for_node(env.network.as_deref())?)? {
+                    return Err(problem);
+                }
+                NodeNeed::default()
+            }
+            stopped => stopped?,
+        };
         env.out.data(&need, |NodeNeed { users, only_here, unconfirmed }| {
             let only_here = list_examples(only_here)
                 .map(|names| format!("only this computer has {names}: friends must wait until it is back"));

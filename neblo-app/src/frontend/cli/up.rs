@@ -8,7 +8,7 @@ use libp2p::Multiaddr;
 use super::{
     Env,
     background::{self, is_detached},
-    data_dir::{claim, find_default_network, is_running},
+    data_dir::{check_settings, claim, find_default_network, is_running, probe_node},
     last_start::{save_reach_args, write_reach_args},
     running::run_node,
 };
@@ -145,6 +145,13 @@ impl ReachArgs {
         self.background && !is_detached()
     }
 
+    /// Drops the options that the command in the terminal has saved. After a crash, they would overrule what the user has chosen since.
+    fn forget_saved(&mut self) {
+        self.announce.clear();
+        self.interface = None;
+        (self.hide_home, self.without_vpn, self.meet_through_ipfs) = (false, false, false);
+    }
+
     /// Saves the options that the node remembers. Without them, the settings stay.
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), Problem> {
         let file = data_dir.join(CONFIG_FILE);
@@ -181,7 +188,10 @@ impl ReachArgs {
 }
 
 impl Up {
-    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+    pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
+        if is_detached() && self.config.is_none() {
+            self.reach.forget_saved();
+        }
         let named = match (&env.network, &self.config) {
             (Some(network), _) => Some(network.clone()),
             (None, Some(file)) => settings::named_network(file)?,
@@ -190,6 +200,10 @@ impl Up {
         let starts_in_background = self.reach.starts_in_background();
         let data_dir = env.data_dirs.choose_for_node(named.as_deref())?;
         let network = named.map_or_else(|| find_default_network(&data_dir), Ok)?;
+        if starts_in_background {
+            // A node that was just killed still has the directory for a moment.
+            probe_node(&data_dir).await?;
+        }
         self.reach.check_restart(&data_dir)?;
         let (meets, is_own_file) = (self.reach.meet_through_ipfs, self.config.is_none());
         let file = self.config.clone().unwrap_or_else(|| data_dir.join(CONFIG_FILE));
@@ -210,6 +224,7 @@ impl Up {
         config.without_vpn |= self.reach.without_vpn;
         config.check()?;
         config.check_meeting()?;
+        check_settings(&data_dir, &config)?;
         claim(&data_dir, &config.network)?;
         if meets && is_own_file {
             settings::save_meeting(&file, true)?;

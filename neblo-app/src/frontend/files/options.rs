@@ -141,7 +141,8 @@ impl Options {
         let data = std::path::absolute(&self.data)
             .map_err(|error| Problem::usage(format!("{}: {error}", self.data.display())))?;
         if let Some(code) = &self.code {
-            let accepted = prepare_to_accept(&data, &code.network.name).and_then(|builder| Ok(builder.accept(code)?));
+            let accepted = prepare_to_accept(&data, &code.network.name, code.network.secret)
+                .and_then(|builder| Ok(builder.accept(code)?));
             drop(accepted.map_err(hints::word)?);
         }
         let over = Overrides {

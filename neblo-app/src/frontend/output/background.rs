@@ -164,12 +164,20 @@ pub(crate) fn finish() {
 /// Reports panics in the background too. The usual report would wait for the output, and hold up other tasks.
 pub(crate) fn report_panics() {
     panic::set_hook(Box::new(|panic| {
+        let _is_set = FIRST_PANIC.set(());
         let trace = Backtrace::capture();
         let trace = if trace.status() == BacktraceStatus::Captured { trace.to_string() } else { String::new() };
         push(Destination::Stderr, format!("{panic}\n{trace}").as_bytes());
         // The program may end now.
         finish();
     }));
+}
+
+static FIRST_PANIC: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+
+/// Returns whether a thread or task has panicked since [`report_panics`].
+pub(crate) fn has_panicked() -> bool {
+    FIRST_PANIC.get().is_some()
 }
 
 /// Takes the lines of the log. The subscriber writes each one at once.

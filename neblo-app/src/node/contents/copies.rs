@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::{Stream, StreamExt};
+use neblo_durable::{Durability, persist, sync_folder_of};
 use neblo_platform::{
     disks::has_windows_names,
     paths::allow_long,
@@ -18,7 +19,7 @@ use crate::{
     formats::names::windows::{adapt_name, is_storable},
     node::run_blocking,
     problem::{Code, NodeProblem},
-    storage::content::{Root, sync, write_sparse},
+    storage::content::{Root, write_sparse},
 };
 
 /// Most drafts. The node refuses more. People who share more files put them into a folder.
@@ -98,10 +99,15 @@ impl Copies {
         E: std::fmt::Display,
     {
         let file = self.write(self.dir.clone(), bytes).await?;
-        Ok(file.keep().map_err(|error| failed(&self.dir, &error.error))?.1)
+        run_blocking(move || {
+            let path = file.path().to_owned();
+            persist(file, &path, Durability::Durable).map_err(|error| failed(&path, &error))?;
+            Ok(path)
+        })
+        .await
     }
 
-    /// Like `save`, for a file of a draft.
+    /// Like `save`, for a file of a draft. Publishing syncs all of them together.
     pub(in crate::node) async fn save_as<B, E>(
         &self,
         path: PathBuf,
@@ -116,8 +122,7 @@ impl Copies {
         let file = self.write(path.parent().unwrap_or(&self.dir).to_owned(), bytes).await?;
         run_blocking(move || {
             let dated = modified.map_or(Ok(()), |modified| file.as_file().set_modified(modified));
-            let kept = dated.and_then(|()| Ok(file.persist(&path)?));
-            kept.map(drop).map_err(|error| failed(&path, &error))
+            dated.and_then(|()| persist(file, &path, Durability::Batched)).map_err(|error| failed(&path, &error))
         })
         .await
     }
@@ -170,12 +175,7 @@ impl Copies {
             .await?;
             at = at.saturating_add(part_len);
         }
-        let dir = self.dir.clone();
-        run_blocking(move || {
-            sync(file.as_file()).map_err(|error| failed(&dir, &error))?;
-            Ok(file)
-        })
-        .await
+        Ok(file)
     }
 
     /// Deletes all copies except drafts and those that `keep` accepts.
@@ -190,6 +190,7 @@ impl Copies {
                 continue;
             }
             if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }?;
+            sync_folder_of(&path)?;
         }
         Ok(())
     }

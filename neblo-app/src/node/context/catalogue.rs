@@ -1,6 +1,5 @@
 //! Keeps the catalogue ready for searches, and saves a large one over a restart.
 
-use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,6 +9,7 @@ use neblo_behaviour::{
     Clock,
     swarm::{Catalogue, CatalogueEvent, CatalogueState},
 };
+use neblo_durable::{Durability, replace_file_with};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
@@ -227,8 +227,6 @@ fn write_saved(data_dir: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if bytes.len() < WORTH_SAVING {
         return std::fs::remove_file(data_dir.join(FILE));
     }
-    let mut file = tempfile::NamedTempFile::new_in(data_dir)?;
-    file.write_all(bytes)?;
-    file.persist(data_dir.join(FILE))?;
-    Ok(())
+    // It is a cache.
+    replace_file_with(&data_dir.join(FILE), bytes, Durability::Lazy)
 }

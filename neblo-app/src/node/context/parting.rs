@@ -15,7 +15,6 @@ use super::{Context, comeback::Attendance, revocations::RowId};
 use crate::{
     formats::metadata::revocation::RevocationRow,
     streams::parting::{Behaviour, MAX_REQUESTS},
-    tasks,
 };
 
 /// Pauses between tries that nobody takes. All members may be off, or of an earlier release.
@@ -96,8 +95,8 @@ impl Context {
         let Some(row) = row.filter(RevocationRow::is_signed) else { return false };
         if !is_known(&row) {
             *unknown = (self.today(), count + 1);
-            let (node, rows) = (self.clone(), [row.clone()]);
-            let _is_stopping = tasks::spawn_blocking(move || node.post_unlisted_revocations(&rows)).await;
+            let rows = [row.clone()];
+            self.save_unattended(move |node| node.post_unlisted_revocations(&rows)).await;
         }
         self.pass_revocation_on(row).await;
         true

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -25,7 +26,6 @@ use crate::{
     },
     storage::store::{Store, StoreError},
     streams::transfer::keeping::send_deposit,
-    tasks,
 };
 
 const REVOCATION_TOPIC: &str = "neblo revocations";
@@ -98,6 +98,8 @@ impl Queued {
 #[derive(Debug, Default)]
 pub(super) struct BatchRevocations {
     all: Mutex<BTreeMap<String, Queued>>,
+    /// Whether the last save has failed.
+    is_unsaved: AtomicBool,
     changes: watch::Sender<()>,
 }
 
@@ -139,45 +141,55 @@ impl Context {
         Ok(())
     }
 
-    /// Changes the revocations, and saves them. Blocks on the disk.
-    fn change_batch_revocations(&self, change: impl FnOnce(&mut BTreeMap<String, Queued>) -> bool) {
-        let (mut all, today) = (self.batch_revocations.all.lock(), self.today());
-        if !change(&mut all) {
-            return;
+    /// Changes the revocations, and saves them. They go out even if that fails. Blocks on the disk.
+    fn change_batch_revocations(
+        &self,
+        change: impl FnOnce(&mut BTreeMap<String, Queued>) -> bool,
+    ) -> Result<(), StoreError> {
+        let BatchRevocations { all, is_unsaved, changes } = &self.batch_revocations;
+        let (mut all, today) = (all.lock(), self.today());
+        if change(&mut all) {
+            changes.send_replace(());
+        } else if !is_unsaved.load(Ordering::Relaxed) {
+            return Ok(());
         }
-        self.batch_revocations.changes.send_replace(());
         all.retain(|_, it| !it.is_held || !it.is_public && it.last_day.saturating_add(MAX_EXTENSION_DAYS) >= today);
-        // A full disk must not keep the user from unpublishing.
-        if let Err(error) = self.store().set_setting(SETTING, &serde_json::to_string(&*all).unwrap_or_default()) {
-            tracing::warn!(target: "neblo", %error, "cannot save a revocation");
-        }
+        let saved = self.store().set_setting(SETTING, &serde_json::to_string(&*all).unwrap_or_default());
+        is_unsaved.store(saved.is_err(), Ordering::Relaxed);
+        saved
     }
 
-    fn queue_revocations(&self, rows: Vec<(RevocationRow, Queued)>) {
+    /// Adds revocations. A public one takes the place of the same one for a batch.
+    fn queue_revocations(&self, rows: Vec<(RevocationRow, Queued)>) -> Result<(), StoreError> {
         self.change_batch_revocations(|all| {
-            let before = all.len();
+            let mut has_changed = false;
             for (row, queued) in rows {
-                all.entry(hex::encode(row.encode())).or_insert(Queued { last_day: row.last_day, ..queued });
+                let digits = hex::encode(row.encode());
+                if all.get(&digits).is_none_or(|known| queued.is_public && !known.is_public) {
+                    all.insert(digits, Queued { last_day: row.last_day, ..queued });
+                    has_changed = true;
+                }
             }
-            all.len() > before
-        });
+            has_changed
+        })
     }
 
     /// Tells the keepers with the next batch. Blocks on the disk.
-    pub(in crate::node) fn revoke_later(&self, revocations: Vec<DelayedRevocation>) {
+    pub(in crate::node) fn revoke_later(&self, revocations: Vec<DelayedRevocation>) -> Result<(), StoreError> {
         let describe = |DelayedRevocation { row, allow_weak, untold, unseen_until }| {
             (row, Queued { allow_weak, untold, unseen_until, ..Queued::default() })
         };
-        self.queue_revocations(revocations.into_iter().map(describe).collect());
+        self.queue_revocations(revocations.into_iter().map(describe).collect())
     }
 
     /// Posts those of these public revocations whose copies have no row. Members pass only the others on. Blocks on the disk.
-    pub(in crate::node) fn post_unlisted_revocations(&self, rows: &[RevocationRow]) {
-        let is_unlisted = |row: &&RevocationRow| self.catalogue.leases.read().holders(row.id).next().is_none();
-        if self.handle().topic(REVOCATION_TOPIC).is_ok() {
-            let queued = Queued { allow_weak: true, is_public: true, ..Queued::default() };
-            self.queue_revocations(rows.iter().filter(is_unlisted).map(|row| (row.clone(), queued.clone())).collect());
+    pub(in crate::node) fn post_unlisted_revocations(&self, rows: &[RevocationRow]) -> Result<(), StoreError> {
+        if self.handle().topic(REVOCATION_TOPIC).is_err() {
+            return Ok(());
         }
+        let is_unlisted = |row: &&RevocationRow| self.catalogue.leases.read().holders(row.id).next().is_none();
+        let queued = Queued { allow_weak: true, is_public: true, ..Queued::default() };
+        self.queue_revocations(rows.iter().filter(is_unlisted).map(|row| (row.clone(), queued.clone())).collect())
     }
 
     pub(super) fn list_unposted_revocations(&self) -> Vec<LeaseId> {
@@ -185,18 +197,23 @@ impl Context {
         all.iter().filter(|(_, queued)| queued.is_public).filter_map(|(digits, _)| Some(decode(digits)?.id)).collect()
     }
 
-    /// Forgets the waiting revocations of whole versions under some keys, and returns them. Blocks on the disk.
-    pub(in crate::node) fn take_batch_revocations(&self, is_meant: impl Fn(LeaseKey) -> bool) -> Vec<RevocationRow> {
-        let mut taken = Vec::new();
+    /// Lists the waiting revocations of whole versions under some keys.
+    pub(in crate::node) fn list_batch_revocations(&self, is_meant: impl Fn(LeaseKey) -> bool) -> Vec<RevocationRow> {
+        let all = self.batch_revocations.all.lock();
+        let waiting = all.iter().filter(|(_, queued)| !queued.is_public).filter_map(|(digits, _)| decode(digits));
+        waiting.filter(|row| is_meant(row.id.key) && row.is_for_whole_version()).collect()
+    }
+
+    /// Takes revocations of whole versions out of the batch, once they are saved as public ones. Blocks on the disk.
+    pub(super) fn forget_batch_revocations(&self, rows: &[RevocationRow]) -> Result<(), StoreError> {
+        let ids: BTreeSet<_> = rows.iter().filter(|row| row.is_for_whole_version()).map(|row| row.id).collect();
+        let is_replaced =
+            |digits: &str| decode(digits).is_some_and(|row| row.is_for_whole_version() && ids.contains(&row.id));
         self.change_batch_revocations(|all| {
-            all.retain(|digits, queued| {
-                let row = decode(digits)
-                    .filter(|row| !queued.is_public && is_meant(row.id.key) && row.is_for_whole_version());
-                row.map(|row| taken.push(row)).is_none()
-            });
-            !taken.is_empty()
-        });
-        taken
+            let before = all.len();
+            all.retain(|digits, queued| queued.is_public || !is_replaced(digits));
+            all.len() < before
+        })
     }
 
     /// Lists the revocations that wait, each with the reason.
@@ -224,7 +241,7 @@ impl Context {
     }
 
     /// Lets the revocations for a batch wait for four people.
-    pub(in crate::node) async fn withdraw_consent_of_revocations(self: &Arc<Self>) {
+    pub(in crate::node) async fn withdraw_consent_of_revocations(self: &Arc<Self>) -> Result<(), StoreError> {
         let node = self.clone();
         let withdraw = |all: &mut BTreeMap<_, Queued>| {
             let weak: Vec<_> = all.values_mut().filter(|queued| queued.allow_weak && !queued.is_public).collect();
@@ -232,7 +249,18 @@ impl Context {
             weak.into_iter().for_each(|queued| queued.allow_weak = false);
             has_any
         };
-        let _is_stopping = tasks::spawn_blocking(move || node.change_batch_revocations(withdraw)).await;
+        self.store().run(move |_| node.change_batch_revocations(withdraw)).await
+    }
+
+    /// Saves a change of the revocations that no user waits for, and logs a failure.
+    pub(super) async fn save_unattended(
+        self: &Arc<Self>,
+        save: impl FnOnce(&Self) -> Result<(), StoreError> + Send + 'static,
+    ) {
+        let node = self.clone();
+        if let Err(error) = self.store().run(move |_| save(&node)).await {
+            tracing::warn!(target: "neblo", %error, "cannot save a revocation");
+        }
     }
 
     /// Delivers revocations until the node stops. Each way has a loop of its own, because a post can wait 15 s for its slot.
@@ -254,12 +282,10 @@ impl Context {
             stream::iter(due).for_each_concurrent(MAX_TELLING, tell).await;
             if *self.attendance.borrow() == Attendance::Removed {
                 // No holder takes its posts any more.
-                let (node, waiting) = (self.clone(), self.batch_revocations.list_waiting());
+                let waiting = self.batch_revocations.list_waiting();
                 let keys: BTreeSet<_> = waiting.iter().filter_map(|(digits, _)| Some(decode(digits)?.id.key)).collect();
-                let _is_stopping = tasks::spawn_blocking(move || {
-                    node.revoke(node.take_batch_revocations(|key| keys.contains(&key)), true)
-                })
-                .await;
+                let rows = self.list_batch_revocations(|key| keys.contains(&key));
+                self.save_unattended(move |node| node.revoke(rows, true)).await;
             }
             let is_idle = self.batch_revocations.list_waiting().is_empty();
             is_retry_due = tokio::select! {
@@ -315,7 +341,6 @@ impl Context {
         is_public: bool,
         change: impl FnOnce(&mut Queued) + Send + 'static,
     ) {
-        let node = self.clone();
         let update = move |all: &mut BTreeMap<_, Queued>| {
             let Some(queued) = all.get_mut(&digits).filter(|queued| queued.is_public == is_public) else {
                 return false;
@@ -324,7 +349,7 @@ impl Context {
             change(queued);
             *queued != before
         };
-        let _is_stopping = tasks::spawn_blocking(move || node.change_batch_revocations(update)).await;
+        self.save_unattended(move |node| node.change_batch_revocations(update)).await;
     }
 
     async fn post_revocation(&self, row: &[u8], queued: &Queued, post: Post) -> Result<(), Failure> {

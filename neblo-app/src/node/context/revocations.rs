@@ -101,9 +101,11 @@ impl Context {
 
     /// Saves revocations of this node's own, and tells the keepers. `is_kept` says that one has a copy, even if the catalogue does not
     /// list it now. Blocks on the disk.
-    pub(in crate::node) fn revoke(&self, rows: Vec<RevocationRow>, is_kept: bool) {
+    ///
+    /// If the save fails, the keepers are still told, because a full disk must not keep something online.
+    pub(in crate::node) fn revoke(&self, rows: Vec<RevocationRow>, is_kept: bool) -> Result<(), StoreError> {
         if rows.is_empty() {
-            return;
+            return Ok(());
         }
         if is_kept || !self.keepers.borrow().listed.is_empty() {
             let mut revocations = self.revocations.lock();
@@ -113,10 +115,11 @@ impl Context {
                 revocations.queued.insert(id, row.clone());
             }
         }
-        // A full disk must not keep the user from unpublishing.
-        if let Err(error) = self.store().add_revocations(&self.catalogue.add_revocations(rows)) {
-            tracing::warn!(target: "neblo", %error, "cannot save a revocation");
-        }
+        // The catalogue may know a row that an earlier call could not save, so all are saved.
+        let saved = self.store().add_revocations(&rows);
+        self.catalogue.add_revocations(rows.clone());
+        saved?;
+        self.forget_batch_revocations(&rows)
     }
 
     pub(super) fn list_undelivered_revocations(&self) -> BTreeSet<LeaseId> {

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::{FutureExt, future::ready};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, OnceCell, mpsc};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
@@ -59,6 +60,10 @@ pub(super) struct PendingDownloads {
     pending: Mutex<BTreeMap<String, Pending>>,
     /// One pending download for each publication at a time. The first fetches the list that the others need.
     publications: PathLocks,
+    /// It is set once those of the last run are among them.
+    loaded: OnceCell<()>,
+    /// An older list must not be saved last.
+    saving: tokio::sync::Mutex<()>,
     changed: Notify,
 }
 
@@ -72,20 +77,21 @@ fn number_name(name: &str, number: usize) -> String {
 }
 
 impl Downloads {
-    /// Queues downloads into `folder`, and returns at once.
-    pub(crate) fn add_pending(
+    /// Queues downloads into `folder`, and returns once that is saved.
+    pub(crate) async fn add_pending(
         &self,
         WishRequest { targets, follow }: WishRequest,
         folder: &Path,
     ) -> Result<(), NodeProblem> {
+        self.load_pending().await?;
         if self.pending.pending.lock().len().saturating_add(targets.len()) > MAX_PENDING {
             return Err(NodeProblem::usage(format!("more than {MAX_PENDING} downloads would wait"))
                 .advise("get their whole folder"));
         }
-        targets
-            .into_iter()
-            .for_each(|target| self.start_pending(PendingDownload { target, folder: folder.to_owned(), follow }));
-        Ok(())
+        for target in targets {
+            self.start_pending(PendingDownload { target, folder: folder.to_owned(), follow }, ready(()));
+        }
+        self.save_pending().await
     }
 
     pub(crate) fn list_pending(&self) -> Vec<ListedWish> {
@@ -97,41 +103,48 @@ impl Downloads {
         self.pending.pending.lock().values().map(describe).collect()
     }
 
-    pub(crate) fn remove_pending(&self, target: &str) {
+    pub(crate) async fn remove_pending(&self, target: &str) -> Result<(), NodeProblem> {
+        self.load_pending().await?;
         self.pending.pending.lock().remove(target);
-        self.pending.changed.notify_one();
+        self.save_pending().await
     }
 
-    /// Resumes the pending downloads of the last run, and saves each change until the node stops.
+    /// Resumes the pending downloads of the last run. Until the node stops, it then saves which ones have begun or failed.
     pub(in crate::node) async fn keep_pending(self) {
-        let saved: Vec<PendingDownload> =
-            match self.node.store().run(|store| store.read_json_setting(SETTING, "which downloads wait")).await {
-                Ok(saved) => saved.unwrap_or_default(),
-                Err(error) => return tracing::warn!(target: "neblo", %error, "cannot read which downloads wait"),
-            };
-        if !saved.is_empty() {
-            self.node.wait_after_start().await;
+        if let Err(problem) = self.load_pending().await {
+            tracing::warn!(target: "neblo", %problem, "cannot read which downloads wait");
         }
-        saved.into_iter().for_each(|download| self.start_pending(download));
         loop {
             self.pending.changed.notified().await;
-            let open: Vec<_> = self
-                .pending
-                .pending
-                .lock()
-                .values()
-                .filter(|it| !it.has_failed)
-                .map(|it| it.download.clone())
-                .collect();
-            let text = serde_json::to_string(&open).unwrap_or_default();
-            if let Err(error) = self.node.store().run(move |store| store.set_setting(SETTING, &text)).await {
-                tracing::warn!(target: "neblo", %error, "cannot save which downloads wait");
+            if let Err(problem) = self.save_pending().await {
+                tracing::warn!(target: "neblo", %problem, "cannot save which downloads wait");
             }
             self.node.clock().sleep(SAVE_AFTER).await;
         }
     }
 
-    fn start_pending(&self, download: PendingDownload) {
+    async fn load_pending(&self) -> Result<(), NodeProblem> {
+        let load = || async {
+            let reading = self.node.store().run(|store| store.read_json_setting(SETTING, "which downloads wait"));
+            let saved: Vec<PendingDownload> = reading.await?.unwrap_or_default();
+            let node = self.node.clone();
+            let pause = async move { node.wait_after_start().await }.shared();
+            saved.into_iter().for_each(|download| self.start_pending(download, pause.clone()));
+            Ok(())
+        };
+        self.pending.loaded.get_or_try_init(load).await.copied()
+    }
+
+    async fn save_pending(&self) -> Result<(), NodeProblem> {
+        let _alone = self.pending.saving.lock().await;
+        let find_open = |pending: &Pending| Some(pending.download.clone()).filter(|_| !pending.has_failed);
+        let open: Vec<_> = self.pending.pending.lock().values().filter_map(find_open).collect();
+        let text = serde_json::to_string(&open).unwrap_or_default();
+        Ok(self.node.store().run(move |store| store.set_setting(SETTING, &text)).await?)
+    }
+
+    /// Tries to start a download after a pause, until that succeeds or cannot succeed.
+    fn start_pending(&self, download: PendingDownload, pause: impl Future<Output = ()> + Send + 'static) {
         let (downloads, cancel) = (self.clone(), self.node.stopping.child_token());
         let pending = Pending {
             download: download.clone(),
@@ -140,8 +153,8 @@ impl Downloads {
             _cancel: cancel.clone().drop_guard(),
         };
         self.pending.pending.lock().insert(download.target.clone(), pending);
-        self.pending.changed.notify_one();
         tasks::spawn(CancellationToken::run_until_cancelled_owned(cancel, async move {
+            pause.await;
             while let Err(problem) = downloads.start_requested(&download).await {
                 let has_failed = problem.code != Code::Unreachable;
                 if let Some(pending) = downloads.pending.pending.lock().get_mut(&download.target) {
@@ -152,7 +165,8 @@ impl Downloads {
                 }
                 downloads.node.clock().sleep(RETRY_AFTER).await;
             }
-            downloads.remove_pending(&download.target);
+            downloads.pending.pending.lock().remove(&download.target);
+            downloads.pending.changed.notify_one();
         }));
     }
 

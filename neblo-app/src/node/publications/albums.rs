@@ -5,7 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use neblo_platform::{durable::sync_all_below, paths::allow_long};
+use neblo_durable::sync_all_below;
+use neblo_platform::paths::allow_long;
 
 use super::scan::Scan;
 use crate::storage::content::find_root;

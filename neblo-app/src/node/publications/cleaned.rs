@@ -7,9 +7,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use neblo_durable::sync_all_below;
 use neblo_platform::{
     attributes::{is_executable, make_executable},
-    durable::sync_all_below,
     rename::rename,
 };
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use axum::body::Bytes;
 use futures::Stream;
-use neblo_platform::durable::sync_all_below;
+use neblo_durable::sync_all_below;
 use tokio::sync::mpsc;
 
 use super::{
@@ -23,7 +23,6 @@ use crate::{
         content::{Extras, KnownFiles},
         traces::{self, Rehearsal, Report},
     },
-    tasks,
 };
 
 /// Blocks on the disk.
@@ -134,10 +133,11 @@ impl Publications {
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let path = self.contents.copies.find_draft(draft)?;
-        self.publish_copy(path.clone(), options, events).await?;
+        let folder = path.parent().unwrap_or(&path).to_owned();
+        let explain = |error| NodeProblem::failed(format!("cannot keep a copy of the files: {error}"));
+        run_blocking(move || sync_all_below(&folder).map_err(explain)).await?;
+        self.publish_copy(path, options, events).await?;
         self.discard_draft(draft).await;
-        // Nobody waits for this. After a power cut before it, the check of the source finds the damage.
-        tasks::spawn(tasks::spawn_blocking(move || sync_all_below(path.parent().unwrap_or(&path))));
         Ok(())
     }
 

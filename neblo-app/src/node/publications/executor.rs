@@ -2,9 +2,9 @@
 //!
 //! Changes take turns. A turn uses only the database, so a slow drive with a source delays no other publication.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use neblo_behaviour::{
     Failure,
@@ -19,7 +19,7 @@ use crate::{
     formats::metadata::lease::LeaseKey,
     node::{context::Context, failure::explain, run_blocking},
     problem::NodeProblem,
-    storage::store::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState},
+    storage::store::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState, StoreError, Withdrawal},
     streams::transfer::Status,
 };
 
@@ -39,6 +39,9 @@ pub(super) struct OfferedRows {
     /// Number of files in them.
     pub(super) listed_files: usize,
 }
+
+/// The key of a new version that is announced, but not saved. If this is dropped before the save, the node withdraws its rows.
+pub(super) type NewKey = Arc<[u8; 32]>;
 
 /// A record, with what the node holds for it.
 pub(super) struct Slot {
@@ -67,6 +70,7 @@ pub(super) struct Executor {
     /// Take the locks in this order, and that of the leases last. Only the first is held while the database works.
     turn: Mutex<()>,
     table: Mutex<Table>,
+    new_keys: Mutex<Vec<Weak<[u8; 32]>>>,
     jobs: mpsc::Sender<(PublicationRow, Job)>,
     pub(super) needs_round: Notify,
     pub(super) has_withdrawals: Notify,
@@ -82,9 +86,9 @@ impl std::fmt::Debug for Executor {
 
 impl Executor {
     pub(super) fn new(node: Arc<Context>) -> (Self, Jobs) {
-        let ((jobs, queue), (turn, table, needs_round, has_withdrawals, warnings)) =
+        let ((jobs, queue), (turn, table, new_keys, needs_round, has_withdrawals, warnings)) =
             (mpsc::channel(MAX_JOBS), Default::default());
-        (Self { node, turn, table, jobs, needs_round, has_withdrawals, warnings }, queue)
+        (Self { node, turn, table, new_keys, jobs, needs_round, has_withdrawals, warnings }, queue)
     }
 
     pub(super) fn inspect<T>(&self, row: PublicationRow, read: impl FnOnce(&Slot) -> T) -> Option<T> {
@@ -200,6 +204,56 @@ impl Turn<'_> {
         Ok(self.0.inspect(row, |slot| slot.record.clone()))
     }
 
+    /// Saves what withdraws the rows of a new version. Call it before [`Executor::begin`] announces them.
+    pub(super) fn reserve_key(&self, version: &Version, files: &[Entry]) -> Result<NewKey, NodeProblem> {
+        let key = Arc::new(version.publication.secret_key);
+        if !version.choices.is_later {
+            self.save_withdrawals(&version.publication, files)?;
+        }
+        let mut new_keys = self.0.new_keys.lock();
+        new_keys.retain(|key| key.strong_count() > 0);
+        new_keys.push(Arc::downgrade(&key));
+        Ok(key)
+    }
+
+    fn save_withdrawals(&self, publication: &Publication, files: &[Entry]) -> Result<(), StoreError> {
+        // In an open network, rows go with their publisher's path.
+        if !self.node().is_in_circle() {
+            return Ok(());
+        }
+        self.node().store().add_withdrawals(publication, &list_secret_keys(publication, files))
+    }
+
+    /// Lists the rows to withdraw. Those under a new key stay while it is announced.
+    pub(super) fn list_withdrawals(&self, today: u32) -> Result<Vec<Withdrawal>, NodeProblem> {
+        let mut withdrawals = self.node().store().withdrawals(today)?;
+        let mut announced: BTreeSet<_> =
+            self.0.new_keys.lock().iter().filter_map(|key| Some(*key.upgrade()?)).collect();
+        announced.extend(self.0.table.lock().slots.values().flat_map(|slot| &slot.offers).map(|rows| rows.key));
+        withdrawals.retain(|withdrawal| !announced.contains(&withdrawal.owner));
+        Ok(withdrawals)
+    }
+
+    /// Announces a row once the database has a key that withdraws it.
+    fn announce(
+        &self,
+        row: PublicationRow,
+        publication: &Publication,
+        lessor: Option<&Lessor>,
+    ) -> Result<OfferedRows, NodeProblem> {
+        let store = self.node().store();
+        let mut files = Vec::new();
+        // A notice of a change offers nothing.
+        if publication.state == PublicationState::Published {
+            // Without its files, a folder itself is still found.
+            files = store.entries(row).unwrap_or_default();
+            if store.publication(row)?.is_none_or(|saved| saved.secret_key != publication.secret_key) {
+                self.save_withdrawals(publication, &files)?;
+            }
+        }
+        self.0.announce(publication, &files, lessor).map_err(|failure| explain("announce it", &failure))
+    }
+
     /// Adds a new version, which the database has under this row. The streams to one with the same content go on.
     pub(super) fn insert(&self, row: PublicationRow, mut slot: Slot) -> Result<(), NodeProblem> {
         let mut table = self.0.table.lock();
@@ -252,6 +306,8 @@ impl Turn<'_> {
         let store = self.node().store();
         let mut inherited = Vec::new();
         let mut saved = Ok(());
+        // The other actions go on after a failure, because a full disk must not keep something online.
+        let mut undone = Ok(());
         let mut failure = None;
         let change = |change: &mut dyn FnMut(&mut Slot, &mut BTreeMap<_, _>)| {
             let Table { slots, rows } = &mut *executor.table.lock();
@@ -259,8 +315,6 @@ impl Turn<'_> {
         };
         let actions = executor.table.lock().slots.get_mut(&row).map(|slot| executor.decide(&mut slot.record, event));
         for action in actions.unwrap_or_default() {
-            // Without its files, a folder itself is still found.
-            let list_files = || store.entries(row).unwrap_or_default();
             match action {
                 Action::Save(version) => {
                     let Version { publication, choices, lessor, .. } = *version;
@@ -268,9 +322,7 @@ impl Turn<'_> {
                     change(&mut |slot, _| slot.record.is_unsaved = saved.is_err());
                 }
                 Action::Announce(announced, lessor) => {
-                    let is_notice = announced.state != PublicationState::Published;
-                    let files = if is_notice { Vec::new() } else { list_files() };
-                    let announcing = executor.announce(&announced, &files, lessor.as_deref());
+                    let announcing = self.announce(row, &announced, lessor.as_deref());
                     let mut offered = announcing.map_err(|cause| failure = Some(cause)).ok();
                     change(&mut |slot, rows| {
                         slot.offers.extend(offered.take().inspect(|it| _ = rows.insert(it.offer.id(), row)))
@@ -281,27 +333,22 @@ impl Turn<'_> {
                         .extract_if(.., |it| Some(it.key) != except)
                         .for_each(|it| _ = rows.remove(&it.offer.id()));
                 }),
-                // In an open network, rows go with their publisher's path.
-                Action::SaveWithdrawal(_) if !self.node().is_in_circle() => {}
                 Action::SaveWithdrawal(ended) => {
-                    // A full disk must not keep the user from unpublishing.
-                    if let Err(error) = store.add_withdrawals(&ended, &list_secret_keys(&ended, &list_files())) {
-                        tracing::warn!(target: "neblo", %error, "cannot save a withdrawal");
-                    }
+                    undone = undone.and(self.save_withdrawals(&ended, &store.entries(row).unwrap_or_default()));
                     executor.has_withdrawals.notify_one();
                 }
                 Action::RevokeNow(urgent) => {
-                    let rows = urgent.list_rows(&self.node().take_batch_revocations(|key| urgent.hastens(key)));
+                    let rows = urgent.list_rows(&self.node().list_batch_revocations(|key| urgent.hastens(key)));
                     if urgent.needs_post {
-                        self.node().post_unlisted_revocations(&rows);
+                        undone = undone.and(self.node().post_unlisted_revocations(&rows));
                     }
                     let key = rows.first().map(|revocation| revocation.id.key);
-                    self.node().revoke(rows, urgent.is_kept);
+                    undone = undone.and(self.node().revoke(rows, urgent.is_kept));
                     self.name_revocations(row, key);
                 }
                 Action::RevokeLater(delayed) => {
                     let key = delayed.first().map(|delayed| delayed.row.id.key);
-                    self.node().revoke_later(delayed);
+                    undone = undone.and(self.node().revoke_later(delayed));
                     self.name_revocations(row, key);
                 }
                 Action::PassOn(versions) => inherited = versions,
@@ -315,10 +362,9 @@ impl Turn<'_> {
                 Action::Start(job) => drop(executor.jobs.try_send((row, job))),
             }
         }
-        if let Some(failure) = failure {
-            let reason = explain("announce it", &failure).message;
-            let _is_saved_later = self.carry_out(row, Event::AnnouncementFailed(reason));
+        if let Some(problem) = failure {
+            let _is_saved_later = self.carry_out(row, Event::AnnouncementFailed(problem.message));
         }
-        Ok(saved.map(|()| inherited)?)
+        Ok(saved.and(undone).map(|()| inherited)?)
     }
 }

@@ -10,6 +10,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::ledger::{Choices, Ending, Event, Lessor, Situation, Version};
+use neblo_durable::sync;
+
 use crate::{
     formats::metadata::{
         Metadata,
@@ -18,7 +20,7 @@ use crate::{
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
     storage::{
-        content::{Fingerprint, Root, hash_file, sync},
+        content::{Fingerprint, Root, hash_file},
         store::{Details, Entry, Publication, PublicationState},
         thumbnails::{DecoderFault, Size, is_photo},
         traces::{find_time_taken, may_tell_time},

@@ -303,11 +303,14 @@ impl Publications {
         };
         let (publications, sender, at) = (self.clone(), events.clone(), job.path.clone());
         let reading = self.node.run_at(&at, move || publications.read_source(job, highest, &sender));
-        let Some(Prepared { mut version, source }) = reading.await? else { return Ok(None) };
-        warn(events, source.warnings).await;
+        let Some(Prepared { version, mut source }) = reading.await? else { return Ok(None) };
+        warn(events, std::mem::take(&mut source.warnings)).await;
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
+        let reserving =
+            self.executor.run(move |turn| Ok((turn.reserve_key(&version, &source.entries)?, version, source)));
+        let (new_key, mut version, source) = reserving.await?;
         // Each early return drops the offer, which withdraws it.
         let slot = self.executor.begin(&version, &source.entries).map_err(cannot)?;
         for rows in &slot.offers {
@@ -336,6 +339,7 @@ impl Publications {
         let mut now = version.clone();
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
         let saving = self.executor.run(move |turn| {
+            let _until_saved = new_key;
             let store = turn.node().store();
             if let Some(last) = last.filter(|_| again)
                 && store.publication(last.publication.row)?.is_none()

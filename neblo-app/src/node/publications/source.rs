@@ -47,10 +47,12 @@ impl Source {
     ) -> Result<Self, NodeProblem> {
         let total = scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum();
         let progress = &mut |done| progress(done, total);
-        match &scan.folder {
-            Some(folder) => Self::read_folder(scan, folder.clone().with_known(known), outboards, progress),
-            None => Self::read_file(scan, outboards, progress),
-        }
+        let source = match &scan.folder {
+            Some(folder) => Self::read_folder(scan, folder.clone().with_known(known), outboards, progress)?,
+            None => Self::read_file(scan, outboards, progress)?,
+        };
+        outboards.sync().map_err(|error| NodeProblem::failed(error.to_string()))?;
+        Ok(source)
     }
 
     /// Looks for places and names in its files. `path` is where it was read, and `name` its published name. Blocks on the disk.

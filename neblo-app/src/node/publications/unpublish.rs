@@ -97,9 +97,9 @@ impl Publications {
         let node = self.node.clone();
         let revoking = run_blocking(move || {
             let listed: Vec<_> = node.catalogue.leases.read().iter().filter(|row| row.root == root).cloned().collect();
-            let rows = node.take_batch_revocations(|key| listed.iter().any(|row| row.lease.id.key == key));
+            let rows = node.list_batch_revocations(|key| listed.iter().any(|row| row.lease.id.key == key));
             let own = listed.into_iter().find(|row| rows.iter().any(|it| it.id == row.lease.id));
-            node.revoke(rows, true);
+            node.revoke(rows, true)?;
             own.and_then(|row| Some((Metadata::decode(&row.hit.payload).ok()?, row))).ok_or_else(explain_unpublished)
         });
         let (metadata, row) = revoking.await?;
@@ -136,7 +136,8 @@ impl Publications {
                 store.retain_unused(&mut roots)?;
                 let fetched = store.downloaded_folders()?;
                 roots.retain(|root| !fetched.contains(root));
-                if let Err(error) = roots.iter().try_for_each(|root| contents.outboards.remove(root)) {
+                let removed = roots.iter().try_for_each(|root| contents.outboards.remove(root));
+                if let Err(error) = removed.and_then(|()| contents.outboards.sync()) {
                     tracing::warn!(target: "neblo", %error, "cannot remove unused files in the data directory");
                 }
             }

@@ -2,6 +2,7 @@
 //!
 //! A circle lists a row for a week after its publisher has left. Dropping an offer withdraws its row, but only if this run has announced
 //! it, and nobody confirms that. So the node saves the keys of all rows that it ends, and watches the catalogue until they are gone.
+//! It also saves a new key before it announces it, so that a crash leaves no row that nobody can withdraw.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -52,7 +53,7 @@ impl Publications {
     async fn withdraw_listed(&self, gone_since: &mut BTreeMap<[u8; 32], Instant>) -> Result<usize, NodeProblem> {
         let clock = self.node.clock();
         let today = self.node.today();
-        let saved = self.node.store().run(move |store| store.withdrawals(today)).await?;
+        let saved = self.executor.run(move |turn| turn.list_withdrawals(today)).await?;
         if saved.is_empty() {
             gone_since.clear();
             return Ok(0);
@@ -87,7 +88,7 @@ impl Publications {
         Ok(withdrawn.into_iter().filter(|is_sent| *is_sent).count())
     }
 
-    async fn withdraw_row(&self, Withdrawal { secret_key, allow_weak }: Withdrawal, hit: Hit) -> bool {
+    async fn withdraw_row(&self, Withdrawal { secret_key, allow_weak, .. }: Withdrawal, hit: Hit) -> bool {
         let announcement =
             Announcement { secret: secret_key, payload: hit.payload.into_inner(), expiry_day: hit.expiry_day };
         self.executor.withdraw_listed(announcement, allow_weak).await

@@ -141,7 +141,6 @@ impl Service {
         for code in &meant {
             self.node.net.host().remove(code.number).await?;
         }
-        self.save_circle().await?;
         Ok(meant.into_iter().map(|code| ListedCode { is_removed: true, is_overused: false, ..code }).collect())
     }
 
@@ -150,18 +149,7 @@ impl Service {
         for code in self.find_codes(typed).await? {
             self.node.net.host().close_code(code.number).await?;
         }
-        self.save_circle().await?;
         self.find_codes(typed).await
-    }
-
-    /// Writes removals and closings to the disk, so that no power cut undoes what the user was told.
-    async fn save_circle(&self) -> Result<(), NodeProblem> {
-        let data = self.node.data.clone();
-        crate::node::run_blocking(move || {
-            data.flush_memory();
-            Ok(())
-        })
-        .await
     }
 
     async fn find_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {

@@ -20,7 +20,7 @@ impl Service {
             return Ok(());
         }
         self.downloads.withdraw_consent();
-        self.node.withdraw_consent_of_revocations().await;
+        self.node.withdraw_consent_of_revocations().await?;
         self.node.store().run(Store::clear_consents).await?;
         self.publications.withdraw_consent().await?;
         self.tunnels.withdraw_consent().await

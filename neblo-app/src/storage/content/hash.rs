@@ -9,8 +9,8 @@ use std::{
 };
 
 use bao_tree::io::sync::{ReadAt, outboard_post_order};
+use neblo_durable::{Durability, persist, sync_folder_of};
 use neblo_platform::{
-    durable::sync,
     file_id::identify_open,
     rights::{ensure_private_folder, make_folder_private},
 };
@@ -52,6 +52,17 @@ impl Outboards {
     fn create_temporary(&self) -> io::Result<NamedTempFile> {
         let _exists = fs::create_dir(&self.dir).and_then(|()| make_folder_private(&self.dir));
         tempfile::Builder::new().prefix(".tmp-").tempfile_in(&self.dir)
+    }
+
+    /// Makes it durable which hash trees were saved or deleted. One sync serves all files of a folder.
+    pub(crate) fn sync(&self) -> Result<(), ContentError> {
+        match sync_folder_of(&self.path(&Root::default())) {
+            // Small files have no trees.
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(ContentError::read("write to", &self.dir, error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Path of the hash tree of `root`.
@@ -101,9 +112,9 @@ impl Outboards {
     pub(crate) fn save_manifest(&self, manifest: &[u8]) -> Result<PathBuf, ContentError> {
         let failed = |e| ContentError::read("write to", &self.dir, e);
         let mut file = self.create_temporary().map_err(failed)?;
-        file.write_all(manifest).and_then(|()| sync(file.as_file())).map_err(failed)?;
+        file.write_all(manifest).map_err(failed)?;
         let path = self.manifest_path(blake3::hash(manifest).as_bytes());
-        file.persist(&path).map_err(|e| failed(e.error))?;
+        persist(file, &path, Durability::Durable).map_err(failed)?;
         Ok(path)
     }
 
@@ -134,7 +145,7 @@ impl Outboards {
     pub(crate) fn save_thumbnail(&self, root: &Root, thumbnail: &[u8]) -> io::Result<()> {
         let mut file = self.create_temporary()?;
         file.write_all(thumbnail)?;
-        Ok(file.persist(self.thumbnail_path(root)).map(drop)?)
+        persist(file, &self.thumbnail_path(root), Durability::Lazy)
     }
 
     /// Deletes the tree, the manifest and the thumbnail of `root`, if any.
@@ -171,6 +182,9 @@ impl Outboards {
                 fs::remove_file(entry.path()).map_err(|e| ContentError::read("remove", &entry.path(), e))?;
                 removed = removed.saturating_add(1);
             }
+        }
+        if removed > 0 {
+            self.sync()?;
         }
         Ok(removed)
     }
@@ -282,7 +296,7 @@ fn read_short(path: &Path, file: &File) -> Result<Vec<u8>, ContentError> {
     Ok(data)
 }
 
-/// Hashes a file and saves its hash tree.
+/// Hashes a file and saves its hash tree. [`Outboards::sync`] makes that durable.
 fn save_tree(
     path: &Path,
     file: &File,
@@ -299,8 +313,8 @@ fn save_tree(
     let root = hashed.map_err(|e| explain(path, dir, e))?;
     let temporary = writer.into_inner().map_err(|e| ContentError::read("write to", dir, e.into_error()))?;
     let root = *root.as_bytes();
-    sync(temporary.as_file()).map_err(|e| ContentError::read("write to", dir, e))?;
-    temporary.persist(outboards.path(&root)).map_err(|e| ContentError::read("write to", dir, e.error))?;
+    persist(temporary, &outboards.path(&root), Durability::Batched)
+        .map_err(|e| ContentError::read("write to", dir, e))?;
     Ok(root)
 }
 

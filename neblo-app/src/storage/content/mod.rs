@@ -60,7 +60,6 @@ pub use stream::OrderedTarget;
 
 pub use crate::formats::root::{MAX_CONTENT_LEN, Root};
 use bao_tree::{BaoTree, BlockSize, ChunkNum, ChunkRanges};
-pub(crate) use neblo_platform::durable::sync;
 use std::ops::Range;
 
 /// Smallest unit of verification.

@@ -17,10 +17,10 @@ use std::{
 };
 
 use neblo_behaviour::Clock;
+use neblo_durable::sync;
 use neblo_platform::{
     attributes::mark_as_downloaded,
     disks::check_length,
-    durable,
     file_id::{identify, identify_open, leads_to},
     rename::rename_new,
     rights::keep_permissions,
@@ -201,7 +201,7 @@ impl PartFile {
             return Err(PartError::Damaged { part: self.part_path.clone() });
         }
         self.set_attributes(overwrite);
-        durable::sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
+        sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
         // Checking and syncing take time.
         self.check_place(&self.part_path)?;
         if let Err(error) = finish::rename(&self.part_path, &self.destination, overwrite) {
@@ -302,7 +302,7 @@ impl PartFile {
             let state = self.state();
             (state.present.clone(), state.unsaved)
         };
-        durable::sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
+        sync(&self.file).map_err(|e| PartError::write(&self.part_path, self.len, e))?;
         self.check_place(&self.part_path)?;
         finish::replace(&self.ranges_path, &encode_progress(self.root, self.len, present, &self.ranges_path)?)?;
         let mut state = self.state();

@@ -4,13 +4,10 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use neblo_platform::{
-    durable::{sync_all_below, sync_folder_of},
-    file_id::identify,
-    rename::rename,
-};
+use neblo_durable::{remove_file, replace_file, sync_all_below, sync_folder_of};
+use neblo_platform::{file_id::identify, rename::rename};
 
-use super::{KeptFiles, ignore_missing, parse_hash, read_file, replace_file};
+use super::{KeptFiles, ignore_missing, parse_hash, read_file};
 use crate::{
     formats::metadata::{
         kept_copy::{Label, MAX_LABEL},
@@ -73,11 +70,11 @@ impl KeptFolder {
         if self.read_label().as_ref() == Some(label) {
             return Ok(());
         }
-        replace_file(&self.0.join(LABEL), &label.encode().map_err(io::Error::other)?, true)
+        replace_file(&self.0.join(LABEL), &label.encode().map_err(io::Error::other)?)
     }
 
     pub(crate) fn remove_label(&self) -> io::Result<()> {
-        ignore_missing(fs::remove_file(self.0.join(LABEL)))
+        remove_file(&self.0.join(LABEL))
     }
 
     /// Deletes all copies, and the folder unless somebody has put something else there. Fails if the folder is missing.
@@ -105,7 +102,7 @@ impl KeptFolder {
             }
             sync_all_below(&other.0)
         };
-        let copied = copy_all().map(|()| sync_folder_of(&other.0));
+        let copied = copy_all().and_then(|()| sync_folder_of(&other.0));
         for path in created.iter().filter(|_| copied.is_err()) {
             let _is_gone = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
         }

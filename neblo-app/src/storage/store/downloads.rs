@@ -172,10 +172,10 @@ impl Store {
         })
     }
 
-    /// Saves the number of bytes received.
+    /// Saves the number of bytes received. A power cut may undo this.
     pub fn set_download_present(&self, id: DownloadId, present: u64) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET present = ?, updated = ? WHERE id = ?";
-        self.execute(sql, params![present.cast_signed(), self.unix_now(), id]).map(drop)
+        self.write_lazily(|tx| tx.execute(sql, params![present.cast_signed(), self.unix_now(), id])).map(drop)
     }
 
     /// Allows a download to continue with fewer than four subgroup members.
@@ -184,10 +184,13 @@ impl Store {
     }
 
     /// Saves the total size and the [overhead](Download::overhead). For a folder they are known only after its manifest has
-    /// arrived.
+    /// arrived. A power cut may undo this.
     pub fn set_download_size(&self, id: DownloadId, size: u64, overhead: u64) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET size = ?, overhead = ?, updated = ? WHERE id = ?";
-        self.execute(sql, params![size.cast_signed(), overhead.cast_signed(), self.unix_now(), id]).map(drop)
+        self.write_lazily(|tx| {
+            tx.execute(sql, params![size.cast_signed(), overhead.cast_signed(), self.unix_now(), id])
+        })
+        .map(drop)
     }
 
     /// Saves the state of a download, and the error if any.

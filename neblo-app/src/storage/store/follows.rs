@@ -92,6 +92,6 @@ impl Store {
     /// Saves that list. If a power cut undid this, the follower's own files would count as edits.
     pub(crate) fn set_written_files(&self, id: DownloadId, written: &[u8]) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET written = ? WHERE id = ?";
-        self.write_durably(|tx| tx.execute(sql, params![written, id])).map(drop)
+        self.write(|tx| tx.execute(sql, params![written, id])).map(drop)
     }
 }

@@ -48,7 +48,7 @@ impl Store {
         let released: Vec<_> =
             self.read(|db| db.prepare("SELECT * FROM kept_copies")?.query_map([], read_released_copy)?.collect())?;
         if !released.is_empty() {
-            self.write_durably(|tx| {
+            self.write(|tx| {
                 released.iter().flatten().try_for_each(|copy| insert_copy(tx, copy))?;
                 tx.execute("DELETE FROM kept_copies", [])
             })?;
@@ -60,7 +60,7 @@ impl Store {
     }
 
     pub(crate) fn save_kept_copies(&self, copies: &[KeptCopy]) -> Result<(), StoreError> {
-        self.write_durably(|tx| copies.iter().try_for_each(|copy| insert_copy(tx, copy)))
+        self.write(|tx| copies.iter().try_for_each(|copy| insert_copy(tx, copy)))
     }
 
     pub(crate) fn remove_kept_copies(&self, ids: &[LeaseId]) -> Result<(), StoreError> {
@@ -76,7 +76,7 @@ impl Store {
 
     pub(crate) fn set_refused(&self, copy: &RefusedCopy, is_refused: bool) -> Result<(), StoreError> {
         let RefusedCopy { key, root, name } = copy;
-        self.write_durably(|tx| match is_refused {
+        self.write(|tx| match is_refused {
             true => tx.execute("INSERT OR REPLACE INTO refused_copies VALUES (?, ?, ?)", params![key, root, name]),
             false => tx.execute("DELETE FROM refused_copies WHERE key = ? OR root = ?", [key, root]),
         })

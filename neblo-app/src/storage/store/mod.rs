@@ -185,14 +185,14 @@ impl Store {
         work(&self.connection()).map_err(|e| self.convert_error(e))
     }
 
-    /// Runs a transaction.
+    /// Runs a transaction, and returns once it outlasts a power cut.
     fn write<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        self.write_with("NORMAL", work)
+        self.write_with("FULL", work)
     }
 
-    /// Runs a transaction that outlasts a power cut. It waits for the disk, so use it where something else relies on the write.
-    fn write_durably<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        self.write_with("FULL", work)
+    /// Runs a transaction that a power cut may undo. It is only for progress and caches.
+    fn write_lazily<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
+        self.write_with("NORMAL", work)
     }
 
     fn write_with<T>(

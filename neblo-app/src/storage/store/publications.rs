@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 
+use super::withdrawals::adopt_key;
 use super::{Store, StoreError, decode_path, encode_path};
 use crate::{
     formats::{cbor, metadata::Metadata},
@@ -139,6 +140,7 @@ impl Store {
             return Err(StoreError::TooMany { what: "publications", max: MAX_PUBLICATIONS });
         }
         self.write(|tx| {
+            adopt_key(tx, publication)?;
             tx.execute("DELETE FROM publications WHERE id = ?", [publication.row])?;
             tx.execute(
                 "INSERT INTO publications (id, root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created,
@@ -321,7 +323,10 @@ impl Store {
         let Publication { row, secret_key, expiry_day, state, .. } = publication;
         let sql =
             "UPDATE publications SET secret_key = ?, expiry_day = ?, state = ?, upkeep = ?, lease = ? WHERE id = ?";
-        self.execute(sql, params![&secret_key[..], expiry_day, state.code(), choices, lease, row]).map(drop)
+        self.write(|tx| {
+            adopt_key(tx, publication)?;
+            tx.execute(sql, params![&secret_key[..], expiry_day, state.code(), choices, lease, row]).map(drop)
+        })
     }
 
     /// Records that the source changed or is gone.

@@ -173,7 +173,9 @@ pub(super) const MIGRATIONS: &[&str] = &[
 /// Checks an opened database and migrates its schema.
 pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), StoreError> {
     let convert = |e| convert_error(path, e);
-    connection.pragma_update(None, "synchronous", "NORMAL").map_err(convert)?;
+    connection.pragma_update(None, "synchronous", "FULL").map_err(convert)?;
+    // Otherwise, macOS leaves a commit in the cache of the disk.
+    connection.pragma_update(None, "fullfsync", true).map_err(convert)?;
     connection.pragma_update(None, "foreign_keys", true).map_err(convert)?;
     // Deleted data is overwritten.
     connection.pragma_update(None, "secure_delete", true).map_err(convert)?;

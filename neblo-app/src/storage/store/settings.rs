@@ -5,7 +5,7 @@ use rusqlite::OptionalExtension;
 use super::{Store, StoreError};
 
 impl Store {
-    /// Saves a setting. It outlasts a power cut.
+    /// Saves a setting.
     pub fn set_setting(&self, key: &str, value: &str) -> Result<(), StoreError> {
         self.set_settings(&[(key, value)])
     }
@@ -13,7 +13,7 @@ impl Store {
     /// Saves all of these settings, or none.
     pub(crate) fn set_settings(&self, settings: &[(&str, &str)]) -> Result<(), StoreError> {
         let sql = "INSERT INTO settings (key, value) VALUES (?1, ?2) ON CONFLICT (key) DO UPDATE SET value = ?2";
-        self.write_durably(|tx| settings.iter().try_for_each(|(key, value)| tx.execute(sql, [key, value]).map(drop)))
+        self.write(|tx| settings.iter().try_for_each(|(key, value)| tx.execute(sql, [key, value]).map(drop)))
     }
 
     /// Deletes those settings with this prefix that `keeps` rejects by name and value. Nothing that was deleted stays in the log.

@@ -12,6 +12,15 @@ const MAX_WITHDRAWALS: i64 = 50_000;
 pub(crate) struct Withdrawal {
     pub(crate) secret_key: [u8; 32],
     pub(crate) allow_weak: bool,
+    /// The secret key of its publication.
+    pub(crate) owner: [u8; 32],
+}
+
+/// Deletes the withdrawals that were saved in case a publication's new key would never be.
+pub(super) fn adopt_key(db: &rusqlite::Connection, publication: &Publication) -> rusqlite::Result<()> {
+    let sql = "DELETE FROM withdrawals
+               WHERE owner = ?1 AND NOT EXISTS (SELECT 1 FROM publications WHERE id = ?2 AND secret_key = ?1)";
+    db.execute(sql, params![&publication.secret_key[..], publication.row]).map(drop)
 }
 
 impl Store {
@@ -32,10 +41,12 @@ impl Store {
         self.write(|tx| {
             tx.execute("DELETE FROM withdrawals WHERE expiry_day < ?", [today])?;
             tx.prepare(
-                "SELECT secret_key, allow_weak FROM withdrawals
+                "SELECT secret_key, allow_weak, owner FROM withdrawals
                  WHERE owner NOT IN (SELECT secret_key FROM publications WHERE state <> 2)",
             )?
-            .query_map([], |row| Ok(Withdrawal { secret_key: row.get(0)?, allow_weak: row.get(1)? }))?
+            .query_map([], |row| {
+                Ok(Withdrawal { secret_key: row.get(0)?, allow_weak: row.get(1)?, owner: row.get(2)? })
+            })?
             .collect()
         })
     }

@@ -116,7 +116,7 @@ fn what_is_deleted_or_replaced_is_taken_back_before_the_node_stops_or_is_named()
     circle.set_batches(7 * 86_400);
     let [deleted, replaced, unconfirmed] = ["deleted", "replaced", "unconfirmed"].map(|name| {
         let path = circle.write(name, name.as_bytes());
-        circle.nodes[PUBLISHER].publish(&path, &["--later"]);
+        circle.run(PUBLISHER, &["publish", path.to_str().unwrap(), "--later"]).expect(0);
         path
     });
     fs::write(&replaced, "another text").unwrap();
@@ -137,8 +137,6 @@ fn what_is_deleted_or_replaced_is_taken_back_before_the_node_stops_or_is_named()
     circle.stop(4);
     circle.wait_for_members(&[KEEPER, PUBLISHER, FRIEND]);
     fs::remove_file(unconfirmed).unwrap();
-    circle.run(PUBLISHER, &["list"]).expect(0);
-    for said in [circle.run(PUBLISHER, &["status"]).stdout, circle.stop(PUBLISHER)] {
-        assert!(said.lines().any(|line| line.contains("unconfirmed") && line.contains("fewer than 4")), "{said}");
-    }
+    let said = circle.stop(PUBLISHER);
+    assert!(said.lines().any(|line| line.contains("unconfirmed") && line.contains("fewer than 4")), "{said}");
 }

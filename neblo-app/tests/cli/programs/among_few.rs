@@ -27,6 +27,10 @@ use crate::{
 /// A probe that must not get through has this long to do so. A handover can wait 15 s for its slot.
 const WATCHED_FOR: Duration = Duration::from_secs(18);
 
+/// The rows about changed files, which the node notices within this time.
+const SOURCE_ROWS: [&str; 2] = ["the revocation of what waits for its batch", "an edit, a new version or a renewal"];
+const SOURCES_CHECKED_WITHIN: Duration = Duration::from_secs(60);
+
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Gets the number of its round.
@@ -65,25 +69,25 @@ async fn fetch(node: &Node, link: &str) -> Result<String> {
     run_command(node, &["get", link, "-o", tempdir()?.path().to_str().unwrap()]).await
 }
 
-/// Lets the publisher check its files, and waits until the friend's catalogue is as expected.
-async fn wait_for_listing(publisher: &Node, friend: &Node, name: &str, is_listed: bool) -> Result<()> {
-    run_command(publisher, &["list"]).await?;
+/// Waits until the friend's catalogue is as expected.
+async fn wait_for_listing(friend: &Node, name: &str, is_listed: bool) -> Result<()> {
     while run_command(friend, &["browse", "--json"]).await?.contains(name) != is_listed {
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Ok(())
 }
 
-/// Deletes a file that waits for its batch, and waits until its revocation is confirmed. It fails with the reason if that waits.
-async fn delete_hidden(node: &Node, name: &str) -> Result<()> {
-    fs::remove_file(node.data_dir.with_file_name(name))?;
-    run_command(node, &["list"]).await?;
-    loop {
-        let status = run_command(node, &["status"]).await?;
-        let Some(line) = status.lines().find(|line| line.contains(name)) else { return Ok(()) };
-        ensure!(!line.contains("fewer than 4"), line.to_owned());
+/// Deletes a file that waits for its batch, and waits until its keeper has dropped it. Fails with the reason if the status names one.
+async fn delete_hidden(publisher: &Node, keeper: &Node, name: &str) -> Result<()> {
+    let is_kept = async || Ok::<_, anyhow::Error>(run_command(keeper, &["keep", "--json"]).await?.contains(name));
+    assert!(is_kept().await?);
+    fs::remove_file(publisher.data_dir.with_file_name(name))?;
+    while is_kept().await? {
+        let status = run_command(publisher, &["status"]).await?;
+        ensure!(!status.lines().any(|line| line.contains(name) && line.contains("fewer than 4")), status);
         tokio::time::sleep(LOOK_EVERY).await;
     }
+    Ok(())
 }
 
 async fn set_consent(node: &Node, agrees: bool) -> Result<()> {
@@ -132,9 +136,10 @@ async fn check_probe(row: &str, outcome: &str, probe: &Probe<'_>) {
     if outcome == "goes on" {
         return probe(1).await.unwrap_or_else(|error| panic!("{row}: {error}"));
     }
+    let watched_for = if SOURCE_ROWS.contains(&row) { SOURCES_CHECKED_WITHIN + WATCHED_FOR } else { WATCHED_FOR };
     let failure = match outcome {
         "fails" => probe(1).await.expect_err(row).to_string(),
-        "waits" | "pauses" => match timeout(WATCHED_FOR, probe(1)).await {
+        "waits" | "pauses" => match timeout(watched_for, probe(1)).await {
             Ok(result) => result.expect_err(row).to_string(),
             Err(_) => return,
         },
@@ -236,18 +241,18 @@ fn each_call_and_command_does_what_the_table_says() {
             "`neblo unpublish`" => run_command(user, &["unpublish", &files[4 + round]]).await?,
             "`neblo unpublish`" => run_command(user, &["unpublish", &hidden[3 * round], "--now"]).await?,
             "`neblo unpublish --later`" => run_command(user, &["unpublish", &hidden[3 * round + 1], "--later"]).await?,
-            "the revocation of what waits for its batch" => delete_hidden(user, &format!("hidden-gone{round}")).await?,
+            "the revocation of what waits for its batch" => delete_hidden(user, friend, &format!("hidden-gone{round}")).await?,
             "an edit, a new version or a renewal" => {
                 fs::write(locate(format!("edited{round}")), "another text")?;
-                wait_for_listing(user, friend, &format!("edited{round}"), false).await?;
+                wait_for_listing(friend, &format!("edited{round}"), false).await?;
             },
             "an edit, a new version or a renewal" => {
                 fs::write(locate(format!("followed{round}/added{round}")), "another text")?;
-                wait_for_listing(user, friend, &format!("added{round}"), true).await?;
+                wait_for_listing(friend, &format!("added{round}"), true).await?;
             },
             "a deletion" => {
                 fs::remove_file(locate(format!("deleted{round}")))?;
-                wait_for_listing(user, friend, &format!("deleted{round}"), false).await?;
+                wait_for_listing(friend, &format!("deleted{round}"), false).await?;
             },
             "starting `neblo expose` or `neblo connect`" => run_command(user, &["expose", &start_shell()]).await?,
             "starting `neblo expose` or `neblo connect`" => run_command(user, &["connect", link, "-"]).await?,

@@ -69,7 +69,7 @@ impl Host {
             own.addresses.sent = sent;
             Ok(AddressMessage::sign(self.identity(), network.name, own.read_own_chain(self.identity())?, peers))
         })?;
-        self.record_given_out(&message.addresses());
+        self.record_given_out(&message.addresses())?;
         Ok(message)
     }
 

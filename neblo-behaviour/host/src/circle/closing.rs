@@ -29,7 +29,8 @@ impl Host {
         let (code, (_, chain)) = own.find_numbered(self.identity(), number)?;
         let known = find_known(&status, chain.member(), &code);
         if known.is_closed || known.is_removed {
-            return Ok(());
+            // An earlier call may have failed to save it.
+            return self.save_end_of_code(|_| {}).await;
         }
         self.add_closing(number, self.read_confirmed_time().await).await
     }
@@ -54,7 +55,7 @@ impl Host {
             let saved = own.codes.iter_mut().filter(|saved| saved.read_key() == code);
             saved.for_each(|saved| saved.has_undated_closing = time.is_none());
         };
-        self.change_circle_aside(mark).await.map(drop)
+        self.save_end_of_code(mark).await
     }
 
     /// Returns the network's time, if enough members are connected to correct this computer's clock.

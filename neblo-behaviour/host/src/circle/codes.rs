@@ -98,7 +98,7 @@ pub struct CircleStatus {
 }
 
 impl Host {
-    /// Makes a code with which others join. In a circle, it signs the code, and blocks until the storage has saved it.
+    /// Makes a code with which others join. In a circle, it signs the code. It blocks until the storage has saved it.
     ///
     /// # Errors
     ///
@@ -115,7 +115,7 @@ impl Host {
                 self.sign_pass(circle, options)
             })?);
         }
-        self.record_given_out(&code.bootstrap());
+        self.record_given_out(&code.bootstrap())?;
         Ok(Invitation { code, reach })
     }
 
@@ -154,6 +154,13 @@ impl Host {
             Ok(circle.clone())
         };
         tokio::task::spawn_blocking(move || host.change_circle(save)).await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Saves a removal or closing that the protocol has just taken, and marks its code.
+    pub(super) async fn save_end_of_code(&self, mark: impl FnOnce(&mut Circle) + Send + 'static) -> Result<(), Error> {
+        // The behaviour passes its events on before it takes another call. So the state has the protocol's memory after this one.
+        self.read_circle().await?;
+        self.change_circle_aside(mark).await.map(drop)
     }
 
     pub(crate) async fn read_circle(&self) -> Result<(Circle, circle::CircleStatus), Error> {
@@ -277,7 +284,7 @@ impl Host {
     ///
     /// # Errors
     ///
-    /// No code has this number, or as for [`describe_circle`](Self::describe_circle).
+    /// No code has this number, the storage fails, or as for [`describe_circle`](Self::describe_circle).
     pub async fn remove(&self, number: usize) -> Result<(), Error> {
         let own = self.membership().circle.ok_or(Error::NoCircle)?;
         let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
@@ -285,7 +292,7 @@ impl Host {
         let mark = move |own: &mut Circle| {
             own.codes.iter_mut().filter(|saved| saved.read_key() == code).for_each(|saved| saved.is_removed = true);
         };
-        self.change_circle_aside(mark).await.map(drop)
+        self.save_end_of_code(mark).await
     }
 }
 

@@ -156,8 +156,15 @@ impl Shared {
         read(&self.saved.lock())
     }
 
+    /// Saves the membership, and all that the state has got so far. Blocks on the disk.
     pub(super) fn save_membership(&self, membership: &Membership) -> Result<(), Error> {
+        self.flush()?;
         self.storage.upgrade().ok_or(Error::Stopped)?.save_membership(membership)
+    }
+
+    /// Blocks until the saved state outlasts a power cut.
+    pub(super) fn flush(&self) -> Result<(), Error> {
+        self.storage.upgrade().ok_or(Error::Stopped)?.flush()
     }
 
     /// Changes the saved state, and passes it to the storage if it differs.

@@ -17,7 +17,7 @@ const MAX_ASKED: usize = 2;
 /// Most addresses to take from one housemate.
 const MAX_STATED: usize = 4;
 
-/// What one peer has said. Each array has an entry for IPv4, and one for IPv6.
+/// The reports of one peer. Each array has an entry for IPv4, and one for IPv6.
 #[derive(Debug, Default)]
 struct PeerReport {
     /// On connections that this node has dialled.

@@ -27,7 +27,7 @@ pub struct Facts {
     pub observed: Vec<Multiaddr>,
     /// Whether tests have failed to reach this machine's own public IPv4 address.
     pub is_firewalled: bool,
-    /// What others know of this node's addresses. Without it, the swarm's owner decides which addresses are told.
+    /// The addresses of this node that others know. Without it, the swarm's owner decides which addresses are told.
     pub disclosure: Option<Disclosure>,
     /// The swarm's external addresses, with those at relays.
     pub(crate) advertised: Vec<Multiaddr>,

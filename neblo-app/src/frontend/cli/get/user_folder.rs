@@ -6,10 +6,10 @@ use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+use neblo_durable::{sync, sync_folder_of};
 use neblo_platform::{
     attributes::mark_as_downloaded,
     disks::open_folder,
-    durable::sync,
     paths::ends_in_separator,
     rename::{rename_new, rename_over},
     rights::{check_writable, use_usual_rights},
@@ -110,7 +110,7 @@ pub(super) fn finish(file: NamedTempFile, path: &Path, overwrite: bool) -> Resul
         }
         // It has another name now.
         temporary.disable_cleanup(true);
-        Ok(())
+        sync_folder_of(path)
     };
     place().map_err(|error| {
         Problem::failed(format!("cannot write {}: {error}", path.display())).hint("choose another name with -o")

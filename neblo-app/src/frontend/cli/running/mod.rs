@@ -15,12 +15,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use self::calls::{AfterStop, PageCalls};
-use super::{
-    Env,
-    background::{LOG_FILE, keep_log_short},
-    join::accept,
-    stop::wait_until_stopped,
-};
+use super::{Env, background::keep_log_short, crash, join::accept, stop::wait_until_stopped, supervisor::LOG_FILE};
 use crate::{
     config::{Overrides, Settings},
     frontend::{foreground::run::run_with_metrics, output::Output},
@@ -36,11 +31,13 @@ pub(super) async fn run_node(
     metrics: Option<u16>,
 ) -> Result<(), Problem> {
     let calls = Arc::new(PageCalls::new(data_dir));
+    crash::cancel_restart(data_dir)?;
     loop {
         tokio::select! {
             ended = run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
             never = keep_log_short(data_dir) => match never {},
         }
+        crash::forget(data_dir);
         let Some(next) = calls.take_next_step() else { return Ok(()) };
         wait_until_stopped(data_dir).await?;
         match next {
@@ -62,7 +59,8 @@ fn put_aside(data_dir: &Path) -> Result<(), Problem> {
             std::fs::read_dir(data_dir)?.map(|entry| Ok(entry?.file_name())).collect::<std::io::Result<Vec<_>>>()?;
         std::fs::create_dir(&aside)?;
         let mut moved = names.iter().filter(|name| *name != LOG_FILE && !name.to_string_lossy().starts_with(PREFIX));
-        moved.try_for_each(|name| std::fs::rename(data_dir.join(name), aside.join(name)))
+        moved.try_for_each(|name| std::fs::rename(data_dir.join(name), aside.join(name)))?;
+        neblo_durable::sync_all_below(data_dir)
     };
     moving().map_err(|error| Problem::failed(format!("cannot move the node's files to {}: {error}", aside.display())))
 }

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use neblo_durable::{sync_all_below, sync_folder_of};
 use neblo_platform::{
     disks::check_length,
-    durable::{sync_all_below, sync_folder_of},
     file_id::identify,
     rename::{rename, rename_new, rename_over},
 };
@@ -167,12 +167,11 @@ pub(super) fn put_in_place(
         // Another drive may have been mounted here, with an unfinished download of the same folder.
         Err(io::Error::other("another drive or folder has its place"))
     } else if completes {
-        add_files(staging, &destination, overwrite)
+        add_files(staging, &destination, overwrite).and_then(|()| sync_all_below(&destination))
     } else {
         // `rename` never replaces a folder that has files. They may exist nowhere else.
-        rename(staging, &destination)
+        rename(staging, &destination).and_then(|()| sync_folder_of(&destination))
     };
-    sync_folder_of(&destination);
     placed.map(|()| destination.clone()).map_err(|error| {
         NodeProblem::new(
             Code::Partial,

@@ -18,8 +18,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use neblo_durable::{sync_all_below, sync_folder_of};
 use neblo_platform::{
-    durable::sync_folder_of,
     rename::{rename, rename_new, rename_over},
     umask::apply_umask,
 };
@@ -210,7 +210,9 @@ impl Mirror {
                 Err(error) => outcome.missing.push(Missing { path: folder.clone(), why: error.to_string() }),
             }
         }
-        sync_folder_of(&self.base.join(&self.name));
+        let folder = self.base.join(&self.name);
+        sync_all_below(&folder)
+            .map_err(|error| NodeProblem::failed(format!("cannot write to {}: {error}", folder.display())))?;
         self.settle_marks();
         save(&self.written)?;
         let removed = fs::remove_dir_all(&self.staging).or_else(ignore_missing);
@@ -284,9 +286,8 @@ impl Mirror {
         match self.rename_to_place(&staged, place, taken, outcome) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let copy = copy_beside(&staged, &self.base.join(place))?;
-                let renamed = self.rename_to_place(&copy, place, taken, outcome);
-                sync_folder_of(&copy);
-                renamed.inspect_err(|_| _ = fs::remove_file(&copy))
+                self.rename_to_place(&copy, place, taken, outcome).inspect_err(|_| _ = fs::remove_file(&copy))?;
+                sync_folder_of(&copy)
             }
             renamed => renamed,
         }

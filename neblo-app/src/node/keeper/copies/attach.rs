@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use neblo_platform::{
-    durable::sync_all_below,
-    rights::{check_writable, make_folder_private},
-};
+use neblo_durable::sync_all_below;
+use neblo_platform::rights::{check_writable, make_folder_private};
 
 use super::{Copies, list_needed};
 use crate::{

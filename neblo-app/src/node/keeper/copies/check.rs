@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use neblo_platform::durable::sync_all_below;
+use neblo_durable::sync_all_below;
 
 use super::{Copies, CopyError, list_needed};
 use crate::{

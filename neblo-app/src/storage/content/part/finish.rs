@@ -6,10 +6,8 @@ use std::{
     path::Path,
 };
 
-use neblo_platform::{
-    durable::{sync, sync_folder_of},
-    rename::{self, rename_new},
-};
+use neblo_durable::{sync, sync_folder_of};
+use neblo_platform::rename::{self, rename_new};
 
 use super::PartError;
 
@@ -49,8 +47,7 @@ pub(super) fn rename(from: &Path, to: &Path, overwrite: bool) -> Result<(), Part
         io::ErrorKind::IsADirectory => PartError::TargetIsDirectory { path: to.to_owned() },
         _ => PartError::io("rename the download to", to, e),
     })?;
-    sync_folder_of(to);
-    Ok(())
+    sync_folder_of(to).map_err(|e| PartError::io("rename the download to", to, e))
 }
 
 /// Replaces a small file atomically. If the disk has no space for both versions, it overwrites the old one in place. A

@@ -5,7 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use neblo_platform::{attributes::mark_as_downloaded, durable::sync, file_id::identify, rename::rename};
+use neblo_durable::sync;
+use neblo_platform::{attributes::mark_as_downloaded, file_id::identify, rename::rename};
 
 use super::{Item, Mirror, Missing, list_folders_above};
 use crate::node::mount::is_empty_folder;

@@ -3,7 +3,7 @@
 use std::io;
 
 /// Whether the file system cannot do this at all. Then another way may work.
-pub(crate) fn is_unsupported(error: &io::Error) -> bool {
+pub fn is_unsupported(error: &io::Error) -> bool {
     #[cfg(unix)]
     {
         use rustix::io::Errno;
@@ -15,7 +15,7 @@ pub(crate) fn is_unsupported(error: &io::Error) -> bool {
     }
     #[cfg(windows)]
     {
-        use crate::win32::{ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, is_error};
+        use windows_sys::Win32::Foundation::{ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED};
         if is_error(error, ERROR_INVALID_FUNCTION) || is_error(error, ERROR_NOT_SUPPORTED) {
             return true;
         }
@@ -25,10 +25,10 @@ pub(crate) fn is_unsupported(error: &io::Error) -> bool {
 
 /// Repeats `work` for up to three seconds while another program has its file open. On Windows, virus scanners and the search index
 /// open each new file, and nobody can rename it or its folder meanwhile.
-pub(crate) fn repeat_while_held<T>(work: impl Fn() -> io::Result<T>) -> io::Result<T> {
+pub fn repeat_while_held<T>(work: impl Fn() -> io::Result<T>) -> io::Result<T> {
     #[cfg(windows)]
     for pause in [10, 40, 150, 400, 800, 1600] {
-        use crate::win32::{ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, is_error};
+        use windows_sys::Win32::Foundation::{ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION};
         match work() {
             Err(error) if is_error(&error, ERROR_SHARING_VIOLATION) || is_error(&error, ERROR_ACCESS_DENIED) => {
                 std::thread::sleep(std::time::Duration::from_millis(pause));
@@ -37,6 +37,11 @@ pub(crate) fn repeat_while_held<T>(work: impl Fn() -> io::Result<T>) -> io::Resu
         }
     }
     work()
+}
+
+#[cfg(windows)]
+fn is_error(error: &io::Error, code: u32) -> bool {
+    error.raw_os_error() == Some(code.cast_signed())
 }
 
 #[cfg(test)]

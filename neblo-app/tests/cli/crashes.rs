@@ -1,0 +1,96 @@
+//! Tests that a node in the background starts again after a crash, and only then.
+
+use std::fs;
+use std::time::Duration;
+
+use rustix::process::{Resource, Rlimit, setrlimit};
+use serde_json::Value;
+use tempfile::{TempDir, tempdir};
+
+use crate::harness::{Finished, Signal, run, wait_until};
+
+const SOON: Duration = Duration::from_secs(30);
+const STATE: usize = 0;
+const PARENT: usize = 1;
+
+struct BackgroundNode(TempDir);
+
+impl BackgroundNode {
+    fn start() -> Self {
+        setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).unwrap();
+        let node = Self(tempdir().unwrap());
+        node.up();
+        node
+    }
+
+    fn run(&self, args: &[&str]) -> Finished {
+        run(&[args, &["--data-dir", self.0.path().to_str().unwrap()]].concat())
+    }
+
+    fn up(&self) -> Vec<Value> {
+        self.run(&["up", "--background", "--json", "--listen", "/ip4/127.0.0.1/tcp/0"]).expect(0).json()
+    }
+
+    fn read_process_id(&self) -> u32 {
+        fs::read_to_string(self.0.path().join("lock")).unwrap().trim().parse().unwrap()
+    }
+
+    /// Waits until the status fails with these words.
+    #[track_caller]
+    fn wait_for_refusal(&self, words: &str) -> String {
+        wait_until(SOON, words, || Some(self.run(&["status"]).stderr).filter(|said| said.contains(words)))
+    }
+}
+
+impl Drop for BackgroundNode {
+    fn drop(&mut self) {
+        self.run(&["stop"]);
+    }
+}
+
+/// Reads a field of a process's line in `/proc`, counted from its state.
+fn read_stat(process_id: &str, field: usize) -> Option<String> {
+    let stat = fs::read_to_string(format!("/proc/{process_id}/stat")).ok()?;
+    Some(stat.rsplit_once(") ")?.1.split(' ').nth(field)?.to_owned())
+}
+
+/// In a container, an orphan that has ended may stay a zombie.
+fn is_alive(process_id: &str) -> bool {
+    read_stat(process_id, STATE).is_some_and(|state| state != "Z")
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it reads /proc")]
+fn a_crashed_node_returns_and_says_so_unless_its_user_stops_it() {
+    let node = BackgroundNode::start();
+    let first = node.read_process_id();
+    let supervisor = read_stat(&first.to_string(), PARENT).unwrap();
+    Signal::Abort.send_to(first);
+    let find_crash = || node.run(&["status", "--json"]).json().pop().filter(|status| status["last_crash"].is_object());
+    let status = wait_until(SOON, "it is back", find_crash);
+    let log = node.0.path().join("neblo.log");
+    assert_eq!(status["last_crash"]["log"], log.to_str().unwrap());
+    let said = node.run(&["status"]).expect(0).stdout;
+    assert!(said.contains("has crashed") && said.contains(log.to_str().unwrap()), "{said}");
+
+    Signal::Abort.send_to(node.read_process_id());
+    assert!(node.wait_for_refusal("2 times").contains("starts again by itself"));
+    node.run(&["stop"]).expect(0);
+    wait_until(SOON, "the supervisor ends", || (!is_alive(&supervisor)).then_some(()));
+    assert!(!node.wait_for_refusal("has crashed").contains("starts again"));
+
+    node.up();
+    node.run(&["stop"]).expect(0);
+    assert!(!node.run(&["status"]).expect(3).stderr.contains("crashed"));
+}
+
+#[test]
+fn a_killed_node_stays_off_and_can_be_started_at_once() {
+    let node = BackgroundNode::start();
+    for _ in 0..10 {
+        Signal::Kill.send_to(node.read_process_id());
+        assert_eq!(node.up()[0]["pid"], node.read_process_id());
+    }
+    Signal::Kill.send_to(node.read_process_id());
+    assert!(!node.wait_for_refusal("was killed").contains("starts again"));
+}
