@@ -39,7 +39,7 @@ fn config() -> Config {
 /// Starts the store on a node. Call this before the node joins.
 async fn start_store(node: &Node, copies: u8) -> Result<(Store, MemoryBackend)> {
     let memory = MemoryBackend::default();
-    let builder = Store::builder(PORT, ContentHash).with_copies(copies).with_backend(memory.clone());
+    let builder = Store::builder(PORT, ContentHash::new()).with_copies(copies).with_backend(memory.clone());
     let (store, running) = builder.start(&node.handle).await?;
     tokio::spawn(running);
     Ok((store, memory))

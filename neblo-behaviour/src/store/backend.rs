@@ -12,8 +12,9 @@ use crate::address::OverlayAddr;
 /// The store's own facts about a value. It compares copies by these, without reading the values.
 pub type Header = [u8; 32];
 
-/// A change of one address in a [`Backend`].
+/// A change of one address in a [`Backend`]. A backend returns an error for a kind that it does not know.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 #[allow(missing_docs, reason = "the fields explain themselves")]
 pub enum Change {
     /// Stores a header and a body, in place of earlier ones.

@@ -8,7 +8,7 @@
 //!
 //! use neblo_behaviour::store::{ContentHash, Store};
 //!
-//! let (store, running) = Store::builder(2000, ContentHash).start(&neblo).await?;
+//! let (store, running) = Store::builder(2000, ContentHash::new()).start(&neblo).await?;
 //! tokio::spawn(running); // keeps this node's share of the values
 //! neblo.subscribe(vec![]).await?;
 //!

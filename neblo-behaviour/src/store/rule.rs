@@ -22,9 +22,15 @@ pub trait Rule: Send + Sync + 'static {
 
 /// The rule for values that never change. A value's key is its hash.
 #[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct ContentHash;
 
 impl ContentHash {
+    /// Creates the rule.
+    pub fn new() -> Self {
+        Self
+    }
+
     /// Returns the key of a value: its BLAKE3 hash.
     pub fn key(value: impl AsRef<[u8]>) -> [u8; 32] {
         blake3::hash(value.as_ref()).into()

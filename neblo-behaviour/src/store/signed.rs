@@ -31,7 +31,15 @@ const PAYLOAD_TYPE: &[u8] = b"/neblo/store/record/1";
 /// # }
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct SignedRecords;
+
+impl SignedRecords {
+    /// Creates the rule.
+    pub fn new() -> Self {
+        Self
+    }
+}
 
 impl Rule for SignedRecords {
     fn is_valid(&self, key: &[u8], value: &[u8]) -> bool {

@@ -18,6 +18,7 @@ use crate::{
         content::Root,
         store::{Publication, PublicationRow},
     },
+    tasks,
 };
 
 impl Publications {
@@ -51,7 +52,10 @@ impl Publications {
             }
             Some(true) => {
                 let lacks_consent = chosen.iter().any(|it| !it.publication.allow_weak);
-                if lacks_consent && !self.node.is_cut_off() && self.node.is_weak().await {
+                let node = self.node.clone();
+                // Earlier releases have promised that this future is `Sync`, and that of `is_weak` is not.
+                let is_weak = tasks::spawn(async move { node.is_weak().await }).await?;
+                if lacks_consent && !self.node.is_cut_off() && is_weak {
                     let message = "cannot take it back with the batch: with fewer than 4 here, the others could tell that it is yours";
                     return Err(NodeProblem::new(Code::Unreachable, message)
                         .advise("it is still shared; wait for more friends, or take it back at once with --now"));

@@ -16,7 +16,7 @@ pub(crate) struct NebloNode {
 /// Starts a node with a store, and joins.
 pub(crate) async fn start_with(net: &Testnet, known: Vec<Multiaddr>, backend: impl Backend) -> (Node, Store) {
     let node = net.start_unjoined_node().await;
-    let builder = Store::builder(2_000, ContentHash).with_backend(backend).with_quota(u64::MAX);
+    let builder = Store::builder(2_000, ContentHash::new()).with_backend(backend).with_quota(u64::MAX);
     let (store, running) = builder.start(node.handle()).await.expect("the store starts");
     tokio::spawn(running);
     node.handle().subscribe(known).await.expect("the node joins");

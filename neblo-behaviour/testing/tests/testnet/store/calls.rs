@@ -45,7 +45,9 @@ fn what_cannot_be_stored_is_refused_at_once() {
         net.advance(2 * MINUTE).await;
         put(vec![9; MAX_VALUE_LEN], MINUTE).await.unwrap();
         let handle = network.nodes[0].handle();
-        for builder in [build_hashed().with_copies(0), build_hashed().with_copies(9), Store::builder(80, ContentHash)] {
+        for builder in
+            [build_hashed().with_copies(0), build_hashed().with_copies(9), Store::builder(80, ContentHash::new())]
+        {
             assert!(matches!(builder.start(handle).await, Err(Error::Network(Failure::Invalid(_)))));
         }
     });
@@ -136,7 +138,7 @@ fn two_stores_and_a_migration_handler_share_a_node() {
         let mut network = Network::start(&net, 2, build_hashed).await;
         let mut second = Vec::new();
         for node in &network.nodes {
-            second.push(start_store(node.handle(), Store::builder(PORT + 1, ContentHash)).await);
+            second.push(start_store(node.handle(), Store::builder(PORT + 1, ContentHash::new())).await);
         }
         let (sender, migrations) = std::sync::mpsc::sync_channel(8);
         let migrate = move |_: &Handle, migration| sender.send(migration).unwrap();
@@ -176,7 +178,7 @@ fn a_store_starts_puts_and_gets_in_a_spawned_task() {
         let network = Network::start(&net, 1, build_hashed).await;
         let handle = network.nodes[0].handle().clone();
         let task = tokio::spawn(async move {
-            let (store, running) = Store::builder(PORT + 1, ContentHash).start(&handle).await?;
+            let (store, running) = Store::builder(PORT + 1, ContentHash::new()).start(&handle).await?;
             tokio::spawn(running);
             let key = ContentHash::key(b"value");
             store.put(key, "value", DAY).await?;

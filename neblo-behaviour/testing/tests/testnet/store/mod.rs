@@ -29,11 +29,11 @@ const COPIES: u8 = 3;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 fn build_hashed() -> Builder {
-    Store::builder(PORT, ContentHash)
+    Store::builder(PORT, ContentHash::new())
 }
 
 fn build_signed() -> Builder {
-    Store::builder(PORT, SignedRecords)
+    Store::builder(PORT, SignedRecords::new())
 }
 
 fn sign(name: impl AsRef<[u8]>, version: u64) -> SignedRecord {
