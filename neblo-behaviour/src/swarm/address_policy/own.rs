@@ -202,8 +202,10 @@ impl Facts {
         let is_blocked = self.list_public_listeners().iter().any(|own| self.withdrawn.contains(own));
         if audience == Audience::Circuit || circuits.is_empty() && !is_blocked && !told.iter().any(is_public) {
             let is_advertised = |own: &Multiaddr| self.advertised.iter().any(|other| without_peer(other) == *own);
-            told = self.select_direct(|own| is_advertised(own) || self.may_tell(own));
-            told.retain(|own| !self.withdrawn.contains(own));
+            let is_allowed = |own: &Multiaddr| is_advertised(own) || self.may_tell(own);
+            // Nodes on one server have seen none of its addresses, and need loopback. A hidden home names no substitute.
+            told = if self.hides_home() { self.list_direct() } else { self.select_direct(is_allowed) };
+            told.retain(|own| !self.withdrawn.contains(own) && is_allowed(own));
             if audience == Audience::Members {
                 let at = told.len().min(MAX_LISTED - 2);
                 told.splice(at..at, mesh_circuits);

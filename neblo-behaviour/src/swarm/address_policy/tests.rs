@@ -157,7 +157,7 @@ fn nothing_is_told_mapped_or_dialled_beside_a_vpn() {
             [Audience::Members, Audience::Circuit].map(|to| facts.tell(to)),
             [[HOME, TUNNEL]; 2].map(|all| parse_all(&all))
         );
-        assert_eq!(facts.choose_own_for_code(&[parse(ROUTER)], 2), Some((Scope::Private, parse_all(&[TUNNEL, HOME]))));
+        assert_eq!(facts.choose_own_for_code(&[parse(ROUTER)], 2), Some((Scope::Private, parse_all(&[HOME, TUNNEL]))));
         assert!(network.choose_mapping(false).is_some_and(|mapping| mapping.host == host(TUNNEL)));
         assert_eq!(network.choose_mapping(true), None);
         assert_eq!(network.judge_route(host("2001:db8:2::1"), Some(host(TEMPORARY))), Err(Veto::BesideVpn));
