@@ -47,6 +47,9 @@ pub(crate) struct CommandStatus {
     pub(crate) reachability: Reachability,
     pub(crate) relayed_streams: usize,
     pub(crate) relayed_bytes: u64,
+    /// The limit on relaying now. Missing without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) relay_limit: Option<RelayLimit>,
     pub(crate) directory_rows: usize,
     pub(crate) leaders: usize,
     #[serde(default)]
@@ -113,6 +116,31 @@ pub(crate) struct CommandStatus {
     /// Connections and tunnels that were cut off since the start, because those buffers were full.
     #[serde(default)]
     pub(crate) memory_cuts: u64,
+}
+
+/// The limit on the bytes that a node relays for others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct RelayLimit {
+    /// In bytes a second.
+    pub(crate) rate: u64,
+    pub(crate) reason: RelayLimitReason,
+    /// The speed of the node's uplink, in bytes a second.
+    pub(crate) line_speed: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RelayLimitReason {
+    /// The user has set `limits.relayed_rate`.
+    Setting,
+    /// The node has measured its line.
+    Measured,
+    /// The line has carried more than was measured.
+    Grown,
+    /// Other traffic fills the line.
+    Busy,
 }
 
 /// An address of the node.

@@ -5,9 +5,13 @@
 //!
 //! While it relays, it times echoes of its neighbours on the streams. If all of them come late, its own line is busy, and it relays less.
 //! A busy processor delays echoes too. The node sees that from its own late timers, and allows for it.
+//! If its limit holds streams back while echoes come promptly, it tries a higher one.
+
+mod probe;
 
 use std::time::Duration;
 
+use self::probe::{Probe, Round};
 use crate::codec::Blob;
 use crate::context::{Contact, Ctx, Part, Peer, Time, below};
 use crate::line_rpc::{Burst, Echo, LineMessage, MAX_PADDING};
@@ -44,6 +48,8 @@ const SHARE_GROWS_BY: u64 = 5;
 const WATCH_EVERY: Duration = Duration::from_millis(500);
 /// An echo counts as late if it takes this much longer than the fastest one. LEDBAT (RFC 6817) allows the same delay.
 const BUSY_DELAY: Duration = Duration::from_millis(100);
+/// An echo shows a queue if it takes this much longer than the fastest one. BBR keeps a queue on a full line that is about twice as long.
+const QUEUE_DELAY: Duration = Duration::from_millis(20);
 /// The longest delay of its own timers that a node allows for. A longer one is a stall, and says nothing about the next echo.
 const MAX_OWN_DELAY: Duration = Duration::from_millis(500);
 /// The own delay loses one of so many parts with each request for echoes. Load comes in bursts, so one punctual timer does not show its end.
@@ -90,6 +96,8 @@ struct Watched<P> {
     fastest: Option<Duration>,
     /// Whether its last echo has come in time.
     is_timely: bool,
+    /// Whether it has even met no queue.
+    is_prompt: bool,
 }
 
 /// The line of one node.
@@ -114,6 +122,12 @@ pub struct Line<P> {
     /// How late the timers for those requests have come lately.
     own_delay: Duration,
     echoes: Rates<P>,
+    /// `None` for a speed that the user has set.
+    probe: Option<Probe>,
+    /// Whether the limit has held a stream back since the last request for echoes.
+    is_held_back: bool,
+    /// The highest speed that relaying has shown, since the last change of network.
+    carried: u64,
 }
 
 impl<P: Peer> Part<P> for Line<P> {
@@ -139,7 +153,33 @@ impl<P: Peer> Line<P> {
             watch: None,
             own_delay: Duration::ZERO,
             echoes: Rates::new(ECHOES_PER_PEER),
+            probe: known.is_none().then(Probe::default),
+            is_held_back: false,
+            carried: 0,
         }
+    }
+
+    /// Forgets the speed, because the node is on another line now. A measurement is due then.
+    pub(crate) fn forget_speed(&mut self) {
+        if self.probe.is_some() {
+            let (watch, echoes) = (self.watch, std::mem::replace(&mut self.echoes, Rates::new(ECHOES_PER_PEER)));
+            *self = Self { watch, echoes, ..Self::new(None) };
+        }
+    }
+
+    /// Records that the limit has held a relayed stream back.
+    pub(crate) fn record_held_back(&mut self) {
+        self.is_held_back = true;
+    }
+
+    /// Returns whether the speed comes from relaying, and is higher than all measurements.
+    pub(crate) fn has_grown(&self) -> bool {
+        self.speed() == Some(self.carried)
+    }
+
+    /// Returns whether the node relays less because of other traffic on its line.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.share < RELAY_SHARE
     }
 
     /// Returns the speed in bytes a second, once it is known.
@@ -233,15 +273,36 @@ impl<P: Peer> Line<P> {
         }
         self.has_stated = true;
         self.schedule(ctx, self.rechecks.first().copied().unwrap_or(MEASURE_EVERY));
-        let fastest = self.speed().unwrap_or(speed) / 1024;
-        let stated = STATED_SPEEDS.into_iter().rfind(|stated| u64::from(*stated) <= fastest);
-        ctx.out.emit(LineEvent::Speed(stated.unwrap_or(1)));
+        self.probe.iter_mut().for_each(Probe::stop);
+        self.state_speed(ctx);
         self.report_rate(ctx);
     }
 
+    fn state_speed(&self, ctx: &mut LineCtx<'_, P>) {
+        ctx.out.emit(LineEvent::Speed(round_speed(self.speed().unwrap_or_default())));
+    }
+
     fn report_rate(&self, ctx: &mut LineCtx<'_, P>) {
-        let limited = self.speeds.iter().max().filter(|(_, may_be_faster)| !may_be_faster || self.share < RELAY_SHARE);
-        ctx.out.emit(LineEvent::RelayRate(limited.map(|(speed, _)| speed / 100 * self.share)));
+        let limited = self.speeds.iter().max().filter(|(_, may_be_faster)| !may_be_faster || self.is_busy());
+        let on_trial = self.probe.as_ref().and_then(Probe::rate);
+        ctx.out.emit(LineEvent::RelayRate(limited.map(|(speed, _)| on_trial.unwrap_or(speed / 100 * self.share))));
+    }
+
+    /// Lets the speed grow while the limit holds streams back, and the line shows no queue.
+    fn follow_line(&mut self, ctx: &mut LineCtx<'_, P>, is_relaying: bool) {
+        let is_held_back = std::mem::take(&mut self.is_held_back);
+        let round = Round { is_held_back, has_queue: !self.watched.iter().any(|watched| watched.is_prompt) };
+        let may_grow = is_relaying && !self.is_busy();
+        let (Some(probe), Some((speed, _))) = (&mut self.probe, self.speeds.iter_mut().max()) else { return };
+        if !may_grow {
+            return probe.stop();
+        }
+        let Some(carried) = probe.record_round(ctx.now, *speed, round) else { return };
+        let before = std::mem::replace(speed, carried);
+        self.carried = carried;
+        if round_speed(carried) != round_speed(before) {
+            self.state_speed(ctx);
+        }
     }
 
     /// Returns whether this node should call [`watch`](Self::watch) when it begins to relay.
@@ -262,13 +323,15 @@ impl<P: Peer> Line<P> {
             true => (self.share * 2 / 3).max(LEAST_SHARE),
             false => (self.share + SHARE_GROWS_BY).min(RELAY_SHARE),
         };
+        self.follow_line(ctx, !neighbours.is_empty());
         self.report_rate(ctx);
         neighbours.sort_unstable();
         neighbours.dedup();
         let fastest =
             |peer| self.watched.iter().find(|watched| watched.peer == peer).and_then(|watched| watched.fastest);
         let watched = neighbours.into_iter().take(MAX_WATCHED);
-        self.watched = watched.map(|peer| Watched { peer, fastest: fastest(peer), is_timely: false }).collect();
+        self.watched =
+            watched.map(|peer| Watched { peer, fastest: fastest(peer), is_timely: false, is_prompt: false }).collect();
         self.watch = (!self.watched.is_empty()).then(|| (ctx.rng.next_u64(), ctx.now));
         let Some((id, _)) = self.watch else { return };
         for Watched { peer, .. } in &self.watched {
@@ -284,7 +347,13 @@ impl<P: Peer> Line<P> {
         let fastest = *watched.fastest.insert(watched.fastest.map_or(took, |fastest| fastest.min(took)));
         // The request waits for the processor, and so does its echo.
         watched.is_timely = took < fastest + BUSY_DELAY + 2 * self.own_delay;
+        watched.is_prompt = took < fastest + QUEUE_DELAY + self.own_delay;
     }
+}
+
+/// Rounds bytes a second to the speed that a node states.
+fn round_speed(speed: u64) -> u32 {
+    STATED_SPEEDS.into_iter().rfind(|stated| u64::from(*stated) <= speed / 1024).unwrap_or(1)
 }
 
 #[cfg(test)]
@@ -394,6 +463,71 @@ mod tests {
         assert_eq!(relay(line, [400, 60], punctual, 4), RELAY_SHARE, "one slow neighbour is not this line's fault");
         assert_eq!(relay(line, [230, 250], punctual, 5), LEAST_SHARE);
         assert_eq!(relay(line, [30, 50], punctual, 15), RELAY_SHARE);
+    }
+
+    /// Relays streams that want `demand` bytes a second over a line of so many Mbit/s. Returns the limit in each round, and the events.
+    fn relay_under_load(line: &mut Line<u32>, mbits: u64, demand: u64, rounds: usize) -> (Vec<u64>, Vec<LineEvent>) {
+        let (capacity, mut rates, mut events) = (mbits * 125_000, Vec::<u64>::new(), Vec::new());
+        for _ in 0..rounds {
+            let now = line.watch.map_or(Time(1), |(_, sent)| sent + WATCH_EVERY);
+            let out = run(line, now, |line, ctx| line.watch(ctx, vec![1, 2]));
+            let Some(LineEvent::RelayRate(Some(rate))) = out.events.last() else { panic!("{:?}", out.events) };
+            // The last round's limit has made the queue that these echoes meet.
+            let before = rates.last().copied().unwrap_or_default();
+            if before > 0 && before < demand.min(capacity * 3 / 2) {
+                line.record_held_back();
+            }
+            let queue = Duration::from_millis(if before.min(demand) > capacity { 50 } else { 0 });
+            let echo = LineMessage::Echo(Echo { id: find_id(&out.sent).unwrap() });
+            for peer in [1, 2] {
+                run(line, now + ROUND_TRIP + queue, |line, ctx| line.on_message(ctx, peer, &echo));
+            }
+            rates.push(*rate);
+            events.extend(out.events);
+        }
+        (rates, events)
+    }
+
+    fn start_on(mbits: u64) -> Line<u32> {
+        let mut line = Line::new(None);
+        measure_when_due(&mut line, mbits, Duration::ZERO);
+        line
+    }
+
+    #[test]
+    fn the_limit_follows_a_line_that_has_become_faster_within_seconds() {
+        let mut line = start_on(1);
+        let (rates, events) = relay_under_load(&mut line, 10, u64::MAX, 24);
+        assert!((1_000_000..=1_250_000).contains(&line.speed().unwrap()), "{rates:?}");
+        assert!(rates[10] > 600_000, "{rates:?}");
+        assert!(line.has_grown() && events.contains(&LineEvent::Speed(854)));
+    }
+
+    #[test]
+    fn a_line_that_was_measured_rightly_is_seldom_full() {
+        let mut line = start_on(10);
+        let (rates, _) = relay_under_load(&mut line, 10, u64::MAX, 600);
+        let above = rates.iter().filter(|rate| **rate > 1_250_000).count();
+        assert!(!line.has_grown() && (1..=20).contains(&above), "{above} rounds");
+    }
+
+    #[test]
+    fn the_speed_grows_only_as_far_as_streams_have_shown_it_and_never_past_a_setting() {
+        let mut line = start_on(1);
+        relay_under_load(&mut line, 10, 400_000, 60);
+        assert!((200_000..=400_000).contains(&line.speed().unwrap()), "{:?}", line.speed());
+        let mut line = Line::new(Some(100));
+        relay_under_load(&mut line, 10, u64::MAX, 60);
+        line.forget_speed();
+        assert_eq!(line.speed(), Some(102_400));
+    }
+
+    #[test]
+    fn another_network_is_measured_again_also_if_it_is_slower() {
+        let mut line = start_on(20);
+        line.forget_speed();
+        assert!(line.is_due(Time(0)));
+        assert_eq!(measure_when_due(&mut line, 5, Duration::ZERO).0[0], LineEvent::Speed(427));
     }
 
     #[test]

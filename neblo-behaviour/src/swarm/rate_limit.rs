@@ -3,7 +3,7 @@
 //! Streams take turns. Each reserves one small portion, and waits behind those that were reserved before it. So a busy stream cannot
 //! starve another one.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -26,6 +26,8 @@ pub(crate) struct RateLimiter {
     /// The limit in force. The node's line may call for a lower one.
     rate: AtomicU64,
     bucket: Mutex<Bucket>,
+    /// Whether a stream has had to wait, since somebody last asked.
+    has_delayed: AtomicBool,
 }
 
 fn limit_to(rate: u64) -> Limit {
@@ -36,12 +38,17 @@ impl RateLimiter {
     pub(super) fn new(fixed: Option<u64>) -> Self {
         let fixed = fixed.unwrap_or(UNLIMITED);
         let bucket = Mutex::new(Bucket::new(limit_to(fixed), Time::default()));
-        Self { fixed, rate: AtomicU64::new(fixed), bucket }
+        Self { fixed, rate: AtomicU64::new(fixed), bucket, has_delayed: AtomicBool::new(false) }
     }
 
     /// Sets the limit that the line calls for.
     pub(crate) fn set_line_rate(&self, rate: Option<u64>) {
         self.rate.store(rate.unwrap_or(UNLIMITED).min(self.fixed), Ordering::Relaxed);
+    }
+
+    /// Returns whether the limit for the line has held a stream back since the last call.
+    pub(crate) fn take_held_back(&self) -> bool {
+        self.has_delayed.swap(false, Ordering::Relaxed) && self.rate.load(Ordering::Relaxed) < self.fixed
     }
 
     /// Returns the limit in force.
@@ -58,7 +65,12 @@ impl RateLimiter {
     /// Reserves tokens for these bytes. Returns how long they must wait, if they must.
     pub(crate) fn reserve(&self, bytes: usize, now: impl FnOnce() -> Time) -> Option<Duration> {
         let limit = limit_to(self.rate()?);
-        Some(self.bucket.lock().borrow(now(), limit, bytes as u64)).filter(|wait| !wait.is_zero())
+        let wait = self.bucket.lock().borrow(now(), limit, bytes as u64);
+        if wait.is_zero() {
+            return None;
+        }
+        self.has_delayed.store(true, Ordering::Relaxed);
+        Some(wait)
     }
 
     /// Returns the tokens of bytes that will never pass.

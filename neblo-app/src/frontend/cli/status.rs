@@ -20,7 +20,7 @@ use crate::{
             readiness::{describe_circle, explain_wait},
         },
     },
-    model::AddressUse,
+    model::{AddressUse, RelayLimit, RelayLimitReason},
     problem::{Code, Problem},
 };
 
@@ -90,6 +90,20 @@ impl Status {
         }
         Ok(())
     }
+}
+
+fn describe_relay_limit(limit: Option<RelayLimit>) -> String {
+    let Some(RelayLimit { rate, reason, line_speed }) = limit else {
+        return "\nrelay limit none: your line is not measured yet, or too fast to measure".to_owned();
+    };
+    let speed = human(line_speed.unwrap_or_default());
+    let why = match reason {
+        RelayLimitReason::Setting => "you have set limits.relayed_rate".to_owned(),
+        RelayLimitReason::Measured => format!("your line was measured at {speed}/s"),
+        RelayLimitReason::Grown => format!("your line has carried {speed}/s, which is more than was measured"),
+        RelayLimitReason::Busy => format!("other traffic fills your line of {speed}/s"),
+    };
+    format!("\nrelay limit {}/s, because {why}", human(rate))
 }
 
 /// Describes the node to its user: who is here, how private it is, and what to do.
@@ -301,6 +315,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
         status.relayed_streams,
         human(status.relayed_bytes)
     ));
+    text.push_str(&describe_relay_limit(status.relay_limit));
     text.push_str(&format!("\nmemory      {} in buffers for others", human(status.memory_used as u64)));
     if status.memory_cuts > 0 {
         text.push_str(&format!("; {} connections cut off at limits.memory", status.memory_cuts));

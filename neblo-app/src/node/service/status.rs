@@ -9,6 +9,7 @@ use super::Service;
 use crate::{
     config::Policy,
     model::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup, reachability},
+    model::{RelayLimit, RelayLimitReason},
     node::{
         context::{
             observers::Evening,
@@ -51,6 +52,18 @@ impl Service {
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
         let details = self.node.handle().details().await.unwrap_or_default();
         let is_catching_up = self.node.is_catching_up().await;
+        let relay_limit = self.node.handle().relay_rate().map(|rate| {
+            let reason = if self.node.config().limits.relayed_rate.bytes().is_some() {
+                RelayLimitReason::Setting
+            } else if details.is_line_busy {
+                RelayLimitReason::Busy
+            } else if details.has_line_grown {
+                RelayLimitReason::Grown
+            } else {
+                RelayLimitReason::Measured
+            };
+            RelayLimit { rate, reason, line_speed: details.line_speed }
+        });
         let mut report = CommandStatus {
             privacy: None,
             is_open: self.node.config().secret.is_none(),
@@ -108,6 +121,7 @@ impl Service {
             memory_cuts: budget.cuts(),
             relayed_streams: status.relayed_streams,
             relayed_bytes: self.node.handle().relayed_bytes(),
+            relay_limit,
             directory_rows: status.rows,
             leaders: status.leaders,
             services: self.tunnels.services(),

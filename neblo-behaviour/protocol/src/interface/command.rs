@@ -247,6 +247,12 @@ pub enum Command<P> {
     },
     /// Record how much the streams with a peer carry. It is `Heavy` at first. Send that again for a peer that has gone. No answer follows.
     RecordStreamLoad { peer: P, load: StreamLoad },
+    /// Record that the [limit for the line](super::Event::RelayRate) has held a relayed stream back. No answer follows.
+    #[doc(hidden)]
+    RecordHeldBack,
+    /// Record that the machine is on another network, so that the node measures its line again. No answer follows.
+    #[doc(hidden)]
+    RecordNetworkChange,
     /// Do the same as `SendPost`, but end with `Submitted` or `Failed`. Of the failures, only `TimedOut` can leave a post with the circle.
     SubmitEntry {
         token: Token,

@@ -30,6 +30,14 @@ pub struct Details {
     /// How long the leader of a former subgroup may still list what this node has withdrawn. The path there ends only at a full minute,
     /// which hides whose it was.
     pub withdrawal_wait: Option<std::time::Duration>,
+    /// The speed of its uplink in bytes a second, once it is known.
+    pub line_speed: Option<u64>,
+    /// Whether relaying has shown that speed, because the line has become faster than it was measured.
+    pub has_line_grown: bool,
+    /// Whether it relays less now, because other traffic fills its line.
+    pub is_line_busy: bool,
+    /// The lowest speed that a possible relay of its paths states, in bytes a second.
+    pub slowest_relay_speed: Option<u64>,
     /// Whether it is a client: it has joined, but owns no range and asks through a member.
     pub is_client: bool,
     /// Fellow members that it does not use as relays now, because of an [`Obstacle`](super::Obstacle).

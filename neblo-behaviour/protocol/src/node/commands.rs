@@ -111,6 +111,11 @@ impl<P: Peer> Node<P> {
             Command::Details { token } => Self::answer(step, token, Answer::Details(Box::new(self.details()))),
             Command::ReceiveFrame { from, frame } => self.on_frame_bytes(step, from, &frame),
             Command::RecordStreamLoad { peer, load } => self.record_stream_load(step, peer, load),
+            Command::RecordHeldBack => self.line.record_held_back(),
+            Command::RecordNetworkChange => {
+                self.line.forget_speed();
+                self.measure_line(step);
+            }
             Command::RecordConnection { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
                 self.obstacles.review_soon();

@@ -110,6 +110,12 @@ impl<P: Peer> Paths<P> {
         self.speeds.stated = stated;
     }
 
+    /// Returns the lowest speed that a possible relay states. The owner of a path does not know its middle relay.
+    pub(crate) fn find_slowest_relay_speed(&self) -> Option<u32> {
+        let others = self.speeds.eligible.keys().filter(|peer| **peer != self.me);
+        others.filter_map(|peer| self.speeds.stated.get(peer)).min().copied()
+    }
+
     /// Notices relays that have become slow.
     pub(super) fn check_speeds(&mut self, ctx: &mut PathCtx<'_, P>) {
         let Some(view) = self.own_view.clone() else { return };

@@ -221,7 +221,7 @@ impl Network {
     }
 
     /// Returns the stable address in the network of a privacy address. Any other address stands for itself.
-    pub(super) fn find_stable(&self, own: IpAddr) -> IpAddr {
+    pub(crate) fn find_stable(&self, own: IpAddr) -> IpAddr {
         let Some((interface, _)) = self.locate(own).filter(|(_, address)| address.is_temporary) else { return own };
         let stable = interface.addresses.iter().filter(|address| !address.is_temporary && !address.is_deprecated);
         stable.map(|address| address.ip).filter(|stable| share_subnet(*stable, own)).min().unwrap_or(own)

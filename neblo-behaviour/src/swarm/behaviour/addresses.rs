@@ -20,6 +20,8 @@ const MAX_REMEMBERED: usize = 256;
 pub(super) struct OwnAddresses {
     facts: Facts,
     dirty: bool,
+    /// The address from which the machine last sent to the internet.
+    last_source: Option<std::net::IpAddr>,
     /// Whether the members cannot dial its direct addresses, because those are private.
     is_behind_nat: bool,
     last_announced: Option<Vec<Vec<u8>>>,
@@ -55,12 +57,18 @@ impl OwnAddresses {
         self.dirty = true;
     }
 
-    pub(super) fn set_network(&mut self, network: Arc<Network>) {
+    /// Returns whether the machine sends from another address than when it was last online.
+    pub(super) fn set_network(&mut self, network: Arc<Network>) -> bool {
+        // Temporary IPv6 addresses change each day, on the same line.
+        let source = network.choose_source(false).or_else(|| Some(network.find_stable(network.choose_source(true)?)));
+        let has_moved =
+            source.is_some_and(|source| self.last_source.replace(source).is_some_and(|last| last != source));
         if network.needs_reset_after(&self.facts.network) {
             self.facts.neighbours.clear();
         }
         self.facts.network = network;
         self.dirty = true;
+        has_moved
     }
 
     pub(super) fn set_disclosure(&mut self, disclosure: Option<Disclosure>) {

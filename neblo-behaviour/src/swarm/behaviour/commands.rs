@@ -289,7 +289,12 @@ impl Behaviour {
             }
             NodeEvent::BatchReleased(batch) => return self.shared.posts.lock().last_batch = Some(batch),
             NodeEvent::SavePosts { number, records } => return self.shared.unsaved_posts.lock().add(number, records),
-            NodeEvent::RelayRate(rate) => return self.shared.limiter.set_line_rate(rate),
+            NodeEvent::RelayRate(rate) => {
+                if self.shared.limiter.take_held_back() {
+                    self.push_command(Command::RecordHeldBack);
+                }
+                return self.shared.limiter.set_line_rate(rate);
+            }
             NodeEvent::Subscribed { address, range } => Event::Subscribed { address, range },
             NodeEvent::Isolated => Event::Isolated,
             NodeEvent::ClientMode(is_client) => Event::ModeChanged(if is_client { Mode::Client } else { Mode::Server }),

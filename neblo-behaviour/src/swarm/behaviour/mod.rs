@@ -328,7 +328,9 @@ impl Behaviour {
     /// Tells the node about the machine's interfaces and routes. `neblo-host` calls it.
     #[doc(hidden)]
     pub fn set_network(&mut self, network: Arc<crate::swarm::address_policy::Network>) {
-        self.addresses.set_network(network);
+        if self.addresses.set_network(network) {
+            self.push_command(crate::protocol::interface::Command::RecordNetworkChange);
+        }
     }
 
     /// Tells the node which of its listeners' addresses it may name. `neblo-host` calls it.
