@@ -33,12 +33,6 @@ const PAUSE: Backoff = Backoff { first: Duration::from_millis(200), longest: Dur
 /// Lookups without a publisher before a newer version counts as the reason. After a restart, its publisher may first
 /// announce that one.
 const MISSES_FOR_NEWER: u32 = 3;
-/// Time for a publisher to return after its keeper has failed. Lookups without a hit do not count until then.
-const PUBLISHER_RETURNS_WITHIN: Duration = Duration::from_secs(8);
-/// A keeper that has failed gets another try after this time, if nobody else offers the content. It may have repaired its copy, and its
-/// publisher has then left again.
-const KEEPER_REPAIRS_WITHIN: Duration = Duration::from_secs(4);
-const MAX_KEEPER_RETRIES: u32 = 3;
 /// Most downloads to disk at once. Further ones wait. Relays carry 32 streams of this node, and its publications and
 /// services need the others.
 const MAX_AT_ONCE: usize = 24;
@@ -90,13 +84,6 @@ pub(super) struct Publishers {
     absent: u32,
     /// When a publisher has last refused, because its file has changed or is gone.
     source_lost_at: Option<Instant>,
-    /// Whether the last stream led to a keeper.
-    is_from_keeper: bool,
-    /// When a keeper has refused, or has sent wrong data.
-    keeper_failed_at: Option<Instant>,
-    keeper_failures: u32,
-    /// Whether it has excluded a keeper that may get another try.
-    is_keeper_excluded: bool,
     /// The reason why no publishers are left.
     pub(super) problem: Option<NodeProblem>,
     /// Whether that is only because nobody offers the content now.
@@ -130,10 +117,6 @@ impl Publishers {
             was_found: download.after_restart || !download.known_hits.is_empty(),
             absent: 0,
             source_lost_at: None,
-            is_from_keeper: false,
-            keeper_failed_at: None,
-            keeper_failures: 0,
-            is_keeper_excluded: false,
             fault: None,
             turns,
             turn: None,
@@ -150,11 +133,8 @@ impl Publishers {
     ///
     /// An error means that another lookup would not help.
     async fn look_up(&mut self, early: &[u8]) -> Result<(), NodeProblem> {
-        let clock = self.downloads.node.clock().clone();
         self.progress.send_modify(|progress| progress.record_step("looking for somebody who offers it"));
-        let may_be_repaired = self.keeper_failed_at.is_some_and(|at| clock.elapsed(at) > KEEPER_REPAIRS_WITHIN);
-        if may_be_repaired && self.is_keeper_excluded && self.finder.found().hits.is_empty() {
-            self.is_keeper_excluded = false;
+        if self.finder.found().hits.is_empty() && self.steering.take_copy_retry() {
             self.finder = self.downloads.create_finder(self.root);
             self.finder.set_weak_anonymity(self.allows_weak());
         }
@@ -165,7 +145,7 @@ impl Publishers {
         let found = Found::read(&self.finder, &self.root);
         let count = found.publishers.len();
         self.was_found |= count > 0;
-        let may_return = self.keeper_failed_at.is_some_and(|at| clock.elapsed(at) < PUBLISHER_RETURNS_WITHIN);
+        let may_return = self.steering.expects_publisher();
         self.absent = if count == 0 && asked.is_ok() && !may_return { self.absent.saturating_add(1) } else { 0 };
         if found.has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
             let allow_weak = self.allows_weak();
@@ -282,11 +262,6 @@ impl Sources for Publishers {
             self.source_lost_at = Some(self.downloads.node.clock().now());
         }
         let at_fault = end.is_publishers_fault();
-        if at_fault && self.is_from_keeper {
-            (self.keeper_failed_at, self.keeper_failures) =
-                (Some(self.downloads.node.clock().now()), self.keeper_failures.saturating_add(1));
-            self.is_keeper_excluded = self.keeper_failures <= MAX_KEEPER_RETRIES;
-        }
         self.progress.send_modify(|progress| {
             if at_fault { progress.record_wait(end.to_string()) } else { progress.record_break(end.to_string()) }
         });
@@ -314,7 +289,6 @@ impl Publishers {
             let handle = self.downloads.node.handle().clone().with_weak_anonymity(self.allows_weak());
             let mut opened = self.steering.connect(&handle, early).await;
             self.is_listed = opened.is_none();
-            self.is_from_keeper = false;
             if self.is_listed {
                 opened = self.connect_to_listed(early).await?;
             }
@@ -329,7 +303,7 @@ impl Publishers {
                     progress.publishers = progress.publishers.max(1);
                     progress.record_connected(&clock);
                 });
-                return Ok((self.steering.watch(stream, handle, faster_paths), is_sent));
+                return Ok((self.steering.watch(stream, handle, faster_paths.cancelled_owned()), is_sent));
             }
             let pause = PAUSE.after(self.failures);
             (self.failures, self.has_failed) = (self.failures.saturating_add(1), true);
@@ -360,7 +334,6 @@ impl Publishers {
         match self.finder.connect(early).await {
             Some((hit, Ok(opened))) => {
                 self.handshake_time = self.downloads.node.clock().elapsed(began);
-                self.is_from_keeper = self.downloads.node.find_present_keeper(&hit).is_some();
                 self.steering.record_listed(&hit);
                 Ok(Some(opened))
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neblo_behaviour::swarm::AnonymousStream;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -91,7 +91,8 @@ impl Keeper {
             ..FetchOptions::default()
         };
         let growth = Arc::new(Growth::new(self.node.clock().clone()));
-        let fetcher = Fetcher::new(CopySources::new(self.clone(), id, growth.clone(), stream), options);
+        let (urgency, is_urgent) = watch::channel(false);
+        let fetcher = Fetcher::new(CopySources::new(self.clone(), id, growth.clone(), is_urgent, stream), options);
         // The padding hides the exact length from the publisher's relays.
         let fetcher = fetcher.with_padding(false).with_disk(self.node.disks.find(&folder.0));
         let job = CopyJob {
@@ -105,10 +106,10 @@ impl Keeper {
         };
         let _one_at_a_time = self.shared.key_locks.lock(job.files.path()).await;
         let is_check = matches!(task, Task::Check);
-        self.register_growth(id, &task, &growth);
+        self.register_growth(id, &task, &growth, urgency);
         let done = if is_check { job.check().await } else { job.complete(task).await };
         self.state().growing.remove(&id);
-        self.state().urgent.take_if(|urgent| *urgent == id);
+        self.state().urgency.remove(id);
         growth.end();
         if !is_check {
             // It may have written a file that was withdrawn meanwhile.
@@ -117,21 +118,21 @@ impl Keeper {
         done
     }
 
-    fn register_growth(&self, id: LeaseId, task: &Task, growth: &Arc<Growth>) {
-        let is_new = match task {
+    /// Lets friends fetch the copy while it grows. A recent one that is listed may become urgent.
+    fn register_growth(&self, id: LeaseId, task: &Task, growth: &Arc<Growth>, urgency: watch::Sender<bool>) {
+        let (since_day, sequence) = match task {
             Task::Deposit(_) | Task::Check => return,
-            Task::Complete => false,
-            Task::Take(row) => {
-                let is_recent =
-                    Metadata::decode_since(&row.hit.payload).is_none_or(|day| self.node.today().abs_diff(day) <= 1);
-                self.is_fast()
-                    && row.is_listed
-                    && (is_recent || self.copies().ledger().list_relatives(id.key, false).next().is_some())
-            }
+            Task::Take(row) => (Metadata::decode_since(&row.hit.payload), None),
+            Task::Complete => self.copies().find(id).map_or((None, None), |copy| (copy.since_day, Some(copy.sequence))),
         };
+        let is_recent = since_day.is_none_or(|day| self.node.today().abs_diff(day) <= 1);
+        let is_new_version = self.copies().ledger().list_relatives(id.key, false).any(|relative| relative.id() != id);
+        let is_listed = self.node.catalogue.leases.read().rows(id).any(|row| row.is_listed);
         let mut state = self.state();
         state.growing.insert(id, growth.clone());
-        state.urgent = state.urgent.or(is_new.then_some(id));
+        if self.is_fast() && is_listed && (is_recent || is_new_version) {
+            state.urgency.add(id, sequence, urgency);
+        }
     }
 }
 

@@ -29,6 +29,7 @@ mod serve_growing;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod urgency;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -95,8 +96,7 @@ struct State {
     awake_at: Option<SystemTime>,
     /// The copies that are being fetched. Deposits are not among them.
     growing: BTreeMap<LeaseId, Arc<Growth>>,
-    /// The one among them for which friends may be waiting. Its publisher serves it like a friend's download, and the others last.
-    urgent: Option<LeaseId>,
+    urgency: urgency::Urgency,
     /// Cancels all jobs.
     jobs: CancellationToken,
     /// Why a job has failed, if that is the keeper's fault.

@@ -2,7 +2,8 @@
 //!
 //! A whole copy comes first, then a growing one, then the publisher. A keeper that does not help loses the download, and may win it back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
@@ -24,19 +25,28 @@ const SAMPLE_TIME: Duration = Duration::from_secs(5);
 const TRIAL_FROM_SECONDS: u64 = 40;
 /// A shorter download tries it too if it gets fewer bytes in a second.
 const TRICKLE_RATE: u64 = 48 * 1024;
-/// Factor on both limits while the download has all that the keeper has. It is finite, because the keeper may lie about that.
-const CAUGHT_UP_PATIENCE: u64 = 4;
+/// Factor on both limits while the keeper is probably not the slow part. It is finite, because members may lie about that.
+const PATIENCE: u64 = 4;
+/// Streams that may share a slow relay. A download that gets such a share may be as fast as its own path allows.
+const STREAMS_PER_RELAY: u64 = 4;
 /// Bytes by which a download that has caught up seems to lag. It counts a window only once that is whole.
 const MAX_UNDER_WAY: u64 = 512 * 1024;
 /// A download that ends sooner stays where it is. A move loses the bytes under way.
 const MOVE_FROM_SECONDS: u64 = 5;
-/// Longest wait for a keeper that catches up. All who wait leave it the publisher's path.
-pub(super) const CATCH_UP_WITHIN: Duration = Duration::from_secs(10);
-/// Bytes by which a keeper may lag behind a download that moves to it. A long download allows a tenth of its rest.
+/// Seconds that a download waits for a keeper that catches up. Within these bounds, it is a third of the time that it would still need.
+const CATCH_UP_SECONDS: RangeInclusive<u64> = 10..=30;
+/// Bytes by which a keeper may always lag behind a download that moves to it.
 const MAX_LAG: u64 = 256 * 1024;
+/// Most rows that a keeper's job tries for one stream. Anybody can repeat a lease in a row of their own.
+const MAX_TRIED_ROWS: usize = 8;
+/// Time for a publisher to return after its keeper has failed.
+const PUBLISHER_RETURNS_WITHIN: Duration = Duration::from_secs(8);
+/// A listed copy that has failed gets another try after this time, if nobody else offers the content. Its keeper may have repaired it, and
+/// its publisher has then left again.
+const KEEPER_REPAIRS_WITHIN: Duration = Duration::from_secs(4);
 
 /// Ranks a row by its holder, the best lowest. A listed copy that is not whole is damaged or stalled.
-pub(in crate::node) fn rank_row(holder: Option<Holder>) -> u8 {
+pub(super) fn rank_row(holder: Option<Holder>) -> u8 {
     holder.map_or(1, |holder| if holder.is_whole { 0 } else { 2 })
 }
 
@@ -47,6 +57,15 @@ pub(super) struct Offers {
     pub(super) holders: Vec<Holder>,
     /// The keepers that serve growing copies and have not declined this one, in the order that all members agree on.
     pub(super) keepers: Vec<PeerId>,
+    /// The lowest speed that a possible relay of the download's own path states.
+    pub(super) slowest_relay: Option<u64>,
+}
+
+/// A row that has answered.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Row {
+    pub(super) key: [u8; 32],
+    pub(super) holder: Option<Holder>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -112,8 +131,14 @@ pub(super) struct SourceChoice {
     current: Source,
     /// The target of a move.
     next: Option<Source>,
-    /// Whether the present stream leads to the row of a whole copy.
-    has_whole_copy: bool,
+    /// The row of the present stream, if that is a listed one.
+    row: Option<Row>,
+    /// The keys of rows whose source has refused, or has sent wrong data.
+    faulty_rows: BTreeSet<[u8; 32]>,
+    /// When a listed copy has last done so, and how often any has.
+    copy_fault: Option<(Instant, u32)>,
+    /// Whether such a copy may still get another try.
+    may_retry_copy: bool,
     keepers: BTreeMap<PeerId, KeeperRecord>,
     publisher_rate: Option<u64>,
     /// The last rate of the present growing copy.
@@ -145,7 +170,7 @@ impl SourceChoice {
             self.sample = Sample::default();
         }
         self.received = 0;
-        self.has_whole_copy = false;
+        self.row = None;
         source
     }
 
@@ -153,9 +178,45 @@ impl SourceChoice {
         offers.has_publisher && !self.has_publisher_failed
     }
 
+    /// Chooses the rows that a keeper's job tries, in their order. Equal ones keep theirs.
+    pub(super) fn choose_rows<T>(&self, mut rows: Vec<(Row, T)>) -> Vec<T> {
+        rows.retain(|(row, _)| !self.faulty_rows.contains(&row.key));
+        rows.sort_by_key(|(row, _)| rank_row(row.holder));
+        rows.into_iter().take(MAX_TRIED_ROWS).map(|(_, hit)| hit).collect()
+    }
+
     /// Records which row has answered.
-    pub(super) fn record_listed(&mut self, holder: Option<Holder>) {
-        self.has_whole_copy = holder.is_some_and(|holder| holder.is_whole);
+    pub(super) fn record_listed(&mut self, row: Row) {
+        self.row = Some(row);
+    }
+
+    /// Returns whether a download that finds nobody should still expect the publisher, because a copy has just failed.
+    pub(super) fn expects_publisher(&self, now: Instant) -> bool {
+        self.copy_fault.is_some_and(|(at, _)| now < at + PUBLISHER_RETURNS_WITHIN)
+    }
+
+    /// Returns whether a download that finds nobody else tries the failed copies again now.
+    pub(super) fn take_copy_retry(&mut self, now: Instant) -> bool {
+        self.copy_fault.is_some_and(|(at, _)| now > at + KEEPER_REPAIRS_WITHIN)
+            && std::mem::take(&mut self.may_retry_copy)
+    }
+
+    fn record_faulty_row(&mut self, now: Instant) {
+        let Some(row) = self.row.take() else { return };
+        self.faulty_rows.insert(row.key);
+        if row.holder.is_some() {
+            let count = self.copy_fault.map_or(0, |(_, count)| count).saturating_add(1);
+            self.copy_fault = Some((now, count));
+            self.may_retry_copy = count <= MAX_LETDOWNS;
+        }
+    }
+
+    /// Returns the keeper of the present stream, unless its copy is damaged or stalled.
+    fn find_keeper(&self) -> Option<PeerId> {
+        match self.current {
+            Source::Growing(keeper) => Some(keeper),
+            _ => Some(self.row?.holder.filter(|holder| holder.is_whole)?.keeper),
+        }
     }
 
     pub(super) fn record_sample(&mut self, sample: Sample) {
@@ -165,6 +226,7 @@ impl SourceChoice {
 
     pub(super) fn record_end(&mut self, ending: Ending, now: Instant) {
         match (self.current, ending) {
+            (Source::Listed, Ending::Faulty) => self.record_faulty_row(now),
             (Source::Listed, _) => {}
             (_, Ending::Broken) if self.received >= USEFUL_BYTES => {}
             (Source::Publisher, _) => self.has_publisher_failed = true,
@@ -185,7 +247,7 @@ impl SourceChoice {
     pub(super) fn review(&mut self, offers: &Offers, remaining: u64, now: Instant) -> Step {
         let rate = self.sample.take_rate();
         let takes_longer = |seconds: u64, rate: u64| remaining > rate.saturating_mul(seconds);
-        if let Source::Growing(keeper) = self.current {
+        if let Some(keeper) = self.find_keeper() {
             let Some(rate) =
                 rate.filter(|rate| self.may_use_publisher(offers) && takes_longer(MOVE_FROM_SECONDS, *rate))
             else {
@@ -195,13 +257,16 @@ impl SourceChoice {
             let is_slow = |factor: u64| rate < TRICKLE_RATE / factor || takes_longer(TRIAL_FROM_SECONDS * factor, rate);
             return match self.publisher_rate {
                 Some(publisher) if is_faster(publisher, rate) => self.leave(keeper, now),
-                None if is_slow(CAUGHT_UP_PATIENCE) => self.leave(keeper, now),
+                None if is_slow(PATIENCE) => self.leave(keeper, now),
+                // The publisher's stream would cross the same relays.
+                None if offers.slowest_relay.is_some_and(|speed| rate >= speed / STREAMS_PER_RELAY) => Step::Stay,
+                None if is_slow(1) && self.current == Source::Listed => self.leave(keeper, now),
                 None if is_slow(1) => Step::Ask(keeper),
                 _ => Step::Stay,
             };
         }
         self.publisher_rate = rate.or(self.publisher_rate);
-        if self.has_whole_copy || !takes_longer(MOVE_FROM_SECONDS, self.publisher_rate.unwrap_or(TRICKLE_RATE)) {
+        if !takes_longer(MOVE_FROM_SECONDS, self.publisher_rate.unwrap_or(TRICKLE_RATE)) {
             return Step::Stay;
         }
         let may_help = |record: &KeeperRecord| {
@@ -226,6 +291,12 @@ impl SourceChoice {
         Step::Move
     }
 
+    /// Returns how long the download waits for a keeper that lags. All who wait leave it the publisher's path.
+    pub(super) fn choose_catch_up_time(&self, remaining: u64) -> Duration {
+        let alone = self.publisher_rate.and_then(|rate| remaining.checked_div(rate)).unwrap_or_default();
+        Duration::from_secs((alone / 3).clamp(*CATCH_UP_SECONDS.start(), *CATCH_UP_SECONDS.end()))
+    }
+
     /// Takes the answer of a keeper: the bytes that it lacks. Both fetch in the same order, so that tells who is ahead.
     pub(super) fn record_answer(&mut self, keeper: PeerId, lacking: Option<u64>, remaining: u64, now: Instant) -> Step {
         if self.current == Source::Growing(keeper) {
@@ -233,8 +304,10 @@ impl SourceChoice {
             let is_caught_up = lacking.is_some_and(|lacking| remaining <= lacking.saturating_add(MAX_UNDER_WAY));
             return if is_caught_up { Step::Stay } else { self.leave(keeper, now) };
         }
-        let reachable = self.publisher_rate.unwrap_or_default().saturating_mul(CATCH_UP_WITHIN.as_secs());
-        let max_lag = MAX_LAG.max(reachable.min(remaining / 10));
+        // The keeper gets at least this download's share of the publisher's path, beside its own.
+        let keeper_rate = self.publisher_rate.unwrap_or_default().saturating_mul(2);
+        let reachable = keeper_rate.saturating_mul(self.choose_catch_up_time(remaining).as_secs());
+        let max_lag = MAX_LAG.max(reachable.min(remaining / 2));
         if remaining == 0 || lacking.is_none_or(|lacking| lacking > remaining.saturating_add(max_lag)) {
             self.avoid(keeper, 0, now);
             return Step::Stay;

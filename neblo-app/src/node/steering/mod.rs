@@ -10,10 +10,9 @@ use futures::FutureExt;
 use libp2p::PeerId;
 use neblo_behaviour::swarm::{AnonymousStream, Handle, Hit};
 use parking_lot::{Mutex, MutexGuard};
-use tokio_util::sync::CancellationToken;
+use rand::seq::SliceRandom;
 
-pub(super) use self::choice::rank_row;
-use self::choice::{CATCH_UP_WITHIN, Ending, Offers, Sample, Source, SourceChoice, Step};
+use self::choice::{Ending, Offers, Row, Sample, Source, SourceChoice, Step, rank_row};
 pub(super) use self::moving_stream::{MovingStream, has_moved};
 use super::context::Context;
 use crate::{
@@ -122,7 +121,31 @@ impl Steering {
     pub(super) fn record_listed(&self, hit: &Hit) {
         let holder =
             self.0.node.catalogue.leases.read().find_row((hit.subgroup, hit.registration)).and_then(|row| row.holder);
-        self.choice().record_listed(holder);
+        self.choice().record_listed(Row { key: hit.key, holder });
+    }
+
+    /// Lists the rows that a keeper's job tries, the best first.
+    pub(super) fn list_rows(&self) -> Vec<Hit> {
+        let node = &self.0.node;
+        let (present, me) = (node.keepers.borrow().present.clone(), node.net.peer_id());
+        let leases = node.catalogue.leases.read();
+        let listed = self.0.version.get().into_iter().flat_map(|id| leases.rows(*id));
+        let mut rows: Vec<_> =
+            listed.map(|row| (Row { key: row.hit.key, holder: row.holder }, row.hit.clone())).collect();
+        drop(leases);
+        rows.retain(|(row, _)| row.holder.is_none_or(|holder| holder.keeper != me && present.contains(&holder.keeper)));
+        rows.shuffle(&mut rand::rng());
+        self.choice().choose_rows(rows)
+    }
+
+    /// See [`SourceChoice::expects_publisher`].
+    pub(super) fn expects_publisher(&self) -> bool {
+        self.choice().expects_publisher(self.0.node.clock().now())
+    }
+
+    /// See [`SourceChoice::take_copy_retry`].
+    pub(super) fn take_copy_retry(&self) -> bool {
+        self.choice().take_copy_retry(self.0.node.clock().now())
     }
 
     pub(super) fn record_end(&self, end: &StreamEnd) {
@@ -134,15 +157,15 @@ impl Steering {
         self.choice().record_end(ending, self.0.node.clock().now());
     }
 
-    /// Lets a stream end once there is a better source, or a faster path.
+    /// Lets a stream end once there is a better source, or once it `is_outdated`.
     pub(super) fn watch(
         &self,
         stream: AnonymousStream,
         handle: Handle,
-        faster_paths: CancellationToken,
+        is_outdated: impl Future<Output = ()> + Send + 'static,
     ) -> MovingStream<AnonymousStream> {
         self.find_version();
-        let review = faster_paths.run_until_cancelled_owned(self.clone().wait_for_move(handle));
+        let review = futures::future::select(is_outdated.boxed(), self.clone().wait_for_move(handle).boxed());
         MovingStream::new(stream, review.map(drop).boxed(), self.0.sample.clone(), self.0.node.clock().clone())
     }
 
@@ -151,7 +174,11 @@ impl Steering {
         let mut step = Step::Stay;
         while step != Step::Move {
             clock.sleep(REVIEW_EVERY).await;
-            let offers = self.read_offers();
+            let mut offers = self.read_offers();
+            // A keeper fetches in the open, without relays of its own.
+            if self.0.root.is_some() && !offers.keepers.is_empty() {
+                offers.slowest_relay = handle.details().await.unwrap_or_default().slowest_relay_speed;
+            }
             step = self.choice().review(&offers, (self.0.count_remaining)(), clock.now());
             if let Step::Ask(keeper) = step {
                 let (stream, lacking) = self.ask(&handle, keeper).await.unzip();
@@ -170,11 +197,12 @@ impl Steering {
     ) -> Option<AnonymousStream> {
         let clock = handle.clock();
         let began = clock.now();
+        let within = self.choice().choose_catch_up_time((self.0.count_remaining)());
         let mut advanced_at = began;
         let (mut stream, mut lacking) = answer;
         while lacking > (self.0.count_remaining)() {
             drop(stream);
-            if clock.elapsed(began) > CATCH_UP_WITHIN || clock.elapsed(advanced_at) > KEEPER_ANSWERS_WITHIN {
+            if clock.elapsed(began) > within || clock.elapsed(advanced_at) > KEEPER_ANSWERS_WITHIN {
                 return None;
             }
             clock.sleep(REVIEW_EVERY / 2).await;
@@ -240,7 +268,7 @@ impl Steering {
         let holders = holders
             .filter(|holder| present.contains(&holder.keeper) && own_rank != Some(rank(&holder.keeper)))
             .collect();
-        Offers { has_publisher: leases.rows(id).any(|row| row.holder.is_none()), holders, keepers }
+        Offers { has_publisher: leases.rows(id).any(|row| row.holder.is_none()), holders, keepers, slowest_relay: None }
     }
 }
 

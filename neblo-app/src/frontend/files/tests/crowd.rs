@@ -251,3 +251,18 @@ fn running_downloads_move_to_a_keeper_that_starts_late() {
         assert!(crossings < 2.2, "it took {crossings} crossings");
     });
 }
+
+#[test]
+fn an_album_leaves_the_publisher_about_once_behind_another_new_one() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net, &[(PUBLISHER, "upload_rate = \"200 kB/s\"")]).await;
+        circle.keep(KEEPER, 100_000_000).await;
+        circle.settle().await;
+        circle.publish(&circle.write("film", 0..1)).await;
+        net.advance(Duration::from_secs(1)).await;
+        let album = circle.write("album", 0..10);
+        // At this rate, film and album together take one crossing.
+        let crossings = circle.fetch(FRIENDS, &circle.publish(&album).await, &album).await;
+        assert!(crossings < 1.25, "it took {crossings} crossings");
+    });
+}

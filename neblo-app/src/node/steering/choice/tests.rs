@@ -15,10 +15,23 @@ impl Download {
     /// Begins at the growing copy of the only keeper.
     fn begin() -> Self {
         let keeper = PeerId::random();
-        let offers = Offers { has_publisher: true, holders: Vec::new(), keepers: vec![keeper] };
+        let offers = Offers { has_publisher: true, holders: Vec::new(), keepers: vec![keeper], slowest_relay: None };
         let mut download = Self { choice: SourceChoice::default(), offers, keeper, now: Clock::system().now() };
         assert_eq!(download.choose(), Source::Growing(keeper));
         download
+    }
+
+    /// Begins at the row of a whole copy.
+    fn begin_at_whole_copy() -> Self {
+        let mut download = Self::begin();
+        download.offers.holders = vec![Holder { keeper: download.keeper, is_whole: true }];
+        download.open_whole_copy();
+        download
+    }
+
+    fn open_whole_copy(&mut self) {
+        assert_eq!(self.choose(), Source::Listed);
+        self.choice.record_listed(Row { key: [1; 32], holder: self.offers.holders.first().copied() });
     }
 
     fn choose(&mut self) -> Source {
@@ -46,8 +59,8 @@ fn a_whole_copy_comes_first_and_a_stalled_one_last() {
     let mut download = Download::begin();
     download.offers.holders = vec![Holder { keeper: download.keeper, is_whole: true }];
     assert_eq!(download.choose(), Source::Listed);
-    download.choice.record_listed(download.offers.holders.first().copied());
-    assert_eq!(download.run(1, 100 * MB), Step::Stay);
+    download.choice.record_listed(Row { key: [1; 32], holder: download.offers.holders.first().copied() });
+    assert_eq!(download.run(MB, 20 * MB), Step::Stay);
     download.offers.holders[0].is_whole = false;
     assert_eq!(download.choose(), Source::Growing(download.keeper));
     assert_eq!(download.end(Ending::Unanswered), Source::Publisher);
@@ -59,7 +72,7 @@ fn a_running_download_moves_to_a_keeper_that_has_caught_up() {
     let mut download = Download::begin();
     assert_eq!(download.end(Ending::Unanswered), Source::Listed);
     assert_eq!(download.run(MB, 50 * MB), Step::Ask(download.keeper));
-    assert_eq!(download.answer(60 * MB, 50 * MB), Step::Stay);
+    assert_eq!(download.answer(80 * MB, 50 * MB), Step::Stay);
     assert_eq!(download.choice.review(&download.offers, 50 * MB, download.now), Step::Stay);
     assert_eq!(download.run(MB, 40 * MB), Step::Ask(download.keeper));
     assert_eq!(download.answer(40 * MB, 40 * MB), Step::Move);
@@ -115,4 +128,58 @@ fn liars_cost_a_bounded_number_of_tries() {
     download.offers.keepers.extend(std::iter::repeat_with(PeerId::random).take(9));
     assert_eq!(download.end(Ending::Unanswered), Source::Growing(download.offers.keepers[1]));
     assert_eq!(download.end(Ending::Unanswered), Source::Listed);
+}
+
+#[test]
+fn a_download_leaves_a_slow_whole_copy_if_the_publisher_is_listed() {
+    let mut download = Download::begin_at_whole_copy();
+    download.offers.has_publisher = false;
+    assert_eq!(download.run(MB / 20, 4 * MB), Step::Stay);
+    download.offers.has_publisher = true;
+    assert_eq!(download.run(MB / 20, 4 * MB), Step::Move);
+    assert_eq!(download.choose(), Source::Publisher);
+    assert_eq!(download.run(MB / 20, 3 * MB), Step::Ask(download.keeper), "the publisher is no faster");
+}
+
+#[test]
+fn a_download_stays_with_its_keeper_while_a_relay_may_be_the_slow_part() {
+    for begin in [Download::begin, Download::begin_at_whole_copy] {
+        let mut download = begin();
+        download.offers.slowest_relay = Some(MB / 4);
+        assert_eq!(download.run(MB / 12, 4 * MB), Step::Stay);
+        assert_ne!(download.run(MB / 25, 4 * MB), Step::Stay, "no relay is that slow");
+        let mut download = begin();
+        download.offers.slowest_relay = Some(1);
+        assert_eq!(download.run(MB / 12, 40 * MB), Step::Move, "no claim keeps a download for minutes");
+    }
+}
+
+#[test]
+fn a_download_waits_for_a_keeper_that_has_lost_some_seconds() {
+    let rate = MB / 10;
+    let mut download = Download::begin();
+    download.end(Ending::Unanswered);
+    assert_eq!(download.run(rate, 6 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(6 * MB + 20 * rate, 6 * MB), Step::Move);
+    assert_eq!(download.choice.choose_catch_up_time(6 * MB), Duration::from_secs(20));
+}
+
+#[test]
+fn a_faulty_copy_is_left_out_but_gets_a_few_more_tries() {
+    let mut download = Download::begin_at_whole_copy();
+    for may_retry in [true, true, true, false] {
+        download.choice.record_end(Ending::Faulty, download.now);
+        assert!(download.choice.expects_publisher(download.now) && !download.choice.take_copy_retry(download.now));
+        download.now += PUBLISHER_RETURNS_WITHIN;
+        assert!(!download.choice.expects_publisher(download.now));
+        assert_eq!(download.choice.take_copy_retry(download.now), may_retry);
+        download.open_whole_copy();
+    }
+    let create_row = |key: u8, is_whole: Option<bool>| {
+        let holder = is_whole.map(|is_whole| Holder { keeper: download.keeper, is_whole });
+        (Row { key: [key; 32], holder }, key)
+    };
+    let rows =
+        vec![create_row(1, Some(true)), create_row(2, Some(false)), create_row(3, None), create_row(4, Some(true))];
+    assert_eq!(download.choice.choose_rows(rows), [4, 3, 2]);
 }
