@@ -59,7 +59,7 @@ impl Space {
         queue: Duration,
     ) -> Result<(), String> {
         let limit = format!("tbf rate {megabits}mbit burst 16kb latency {}ms", queue.as_millis());
-        self.feed("tc", &["-batch", "-"], format!("qdisc add dev {device} root {limit}\n")).map(drop)
+        self.feed("tc", &["-batch", "-"], format!("qdisc replace dev {device} root {limit}\n")).map(drop)
     }
 
     /// Loads `nft` tables.

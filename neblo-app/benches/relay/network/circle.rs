@@ -19,7 +19,7 @@ pub(super) struct Circle {
     pub(super) hosts: Vec<Host>,
     uploads: Vec<f64>,
     _internet: Internet,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Circle {
@@ -62,8 +62,14 @@ impl Circle {
             hosts,
             uploads: uploads.iter().map(|line| (*line).into()).collect(),
             _internet: internet,
-            _dir: dir,
+            dir,
         })
+    }
+
+    /// Starts the node of a member again, which has been stopped.
+    pub(super) async fn start_member(&self, program: &Path, member: usize) -> anyhow::Result<Node> {
+        let data_dir = self.dir.path().join(format!("node-{member}"));
+        Node::spawn(self.hosts[member].prepare_node(program, &["up"]), &data_dir, None, None).await
     }
 
     /// Returns the bytes of all packets that the members have sent and received.

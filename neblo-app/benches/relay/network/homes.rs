@@ -68,6 +68,11 @@ impl Host {
         Ok(Self { space, address })
     }
 
+    /// Changes its upload to so many Mbit/s.
+    pub(super) fn set_upload(&self, line: f64) -> anyhow::Result<()> {
+        self.space.limit_rate("wan", line, QUEUE).map_err(|why| anyhow!(why))
+    }
+
     /// Returns a command that runs a program on this host.
     pub(super) fn prepare(&self, program: &Path, args: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
