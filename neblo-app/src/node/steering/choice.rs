@@ -92,7 +92,9 @@ pub(super) enum Ending {
     Unanswered,
     Broken,
     Silent,
-    /// Its source has refused, or has sent wrong data.
+    /// Its source no longer serves the content. A keeper also says that when it stops.
+    Refused,
+    /// Its source has sent wrong data.
     Faulty,
 }
 
@@ -226,12 +228,12 @@ impl SourceChoice {
 
     pub(super) fn record_end(&mut self, ending: Ending, now: Instant) {
         match (self.current, ending) {
-            (Source::Listed, Ending::Faulty) => self.record_faulty_row(now),
+            (Source::Listed, Ending::Refused | Ending::Faulty) => self.record_faulty_row(now),
             (Source::Listed, _) => {}
             (_, Ending::Broken) if self.received >= USEFUL_BYTES => {}
             (Source::Publisher, _) => self.has_publisher_failed = true,
             (Source::Growing(keeper), Ending::Unanswered) => self.avoid(keeper, 0, now),
-            (Source::Growing(keeper), Ending::Broken | Ending::Silent) => self.avoid(keeper, 1, now),
+            (Source::Growing(keeper), Ending::Broken | Ending::Silent | Ending::Refused) => self.avoid(keeper, 1, now),
             (Source::Growing(keeper), Ending::Faulty) => self.avoid(keeper, MAX_LETDOWNS, now),
         }
     }

@@ -150,6 +150,7 @@ impl Steering {
 
     pub(super) fn record_end(&self, end: &StreamEnd) {
         let ending = match end {
+            StreamEnd::Refused(_) if end.is_publishers_fault() => Ending::Refused,
             _ if end.is_publishers_fault() => Ending::Faulty,
             StreamEnd::Wire(_) => Ending::Broken,
             _ => Ending::Silent,

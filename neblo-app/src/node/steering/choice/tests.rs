@@ -155,10 +155,10 @@ fn a_download_stays_with_its_keeper_while_a_relay_may_be_the_slow_part() {
 }
 
 #[test]
-fn a_download_waits_for_a_keeper_that_has_lost_some_seconds() {
+fn a_download_waits_for_a_keeper_that_has_restarted() {
     let rate = MB / 10;
     let mut download = Download::begin();
-    download.end(Ending::Unanswered);
+    download.end(Ending::Refused);
     assert_eq!(download.run(rate, 6 * MB), Step::Ask(download.keeper));
     assert_eq!(download.answer(6 * MB + 20 * rate, 6 * MB), Step::Move);
     assert_eq!(download.choice.choose_catch_up_time(6 * MB), Duration::from_secs(20));
