@@ -8,7 +8,7 @@ use std::time::Duration;
 use neblo_protocol::Config;
 use neblo_protocol::OverlayAddr;
 use neblo_protocol::context::{Contact, Time};
-use neblo_protocol::interface::{Answer, Command, Event, HandlerKind, Ownership, Recipients};
+use neblo_protocol::interface::{Answer, Command, Event, Failure, HandlerKind, Ownership, Recipients};
 use neblo_protocol::messaging::placement;
 use neblo_protocol::node::Frame;
 use neblo_sim::{Conditions, Simulation};
@@ -396,6 +396,16 @@ impl World {
             [Answer::Response(_)] => self.traffic.ended(now, host, token, answers),
             [Answer::Ok] if self.hosts[host as usize] == State::Leaving(token) => {
                 self.hosts[host as usize] = State::Left;
+                Ok(())
+            }
+            [Answer::Failed(failure @ Failure::DataLeftBehind(_))]
+                if self.hosts[host as usize] == State::Leaving(token) =>
+            {
+                self.hosts[host as usize] = State::Left;
+                // Across a partition, the successor may refuse the range for as long as the member waits.
+                if self.checks.rules == Rules::Strict {
+                    self.checks.wrong("left behind", format!("{host} has left: {failure}"))?;
+                }
                 Ok(())
             }
             [Answer::Failed(failure)] if self.hosts[host as usize] == State::Joining => {
