@@ -23,27 +23,35 @@ fn list_home_addresses(person: &Person) -> impl Iterator<Item = IpAddr> {
     [person.host.public].into_iter().chain(person.host.ipv6.map(IpAddr::V6))
 }
 
-/// Friends may hold only addresses from which a packet has reached one of them, and those that a user has given out.
-fn check_home(world: &World, member: usize) {
+/// Lists the members who live in other homes.
+fn list_friends<'a>(world: &'a World, member: usize) -> Vec<&'a Person> {
     let people = &world.circle.people;
     let owner = world.draw.find_router_owner(member);
     let numbers = (0..people.len()).filter(|friend| world.draw.find_router_owner(*friend) != owner);
-    let friends: Vec<_> = numbers.map(|friend| &people[friend]).collect();
-    let is_held = |address: &IpAddr| friends.iter().any(|friend| friend.has_saved(*address));
-    let held: Vec<_> = list_home_addresses(&people[member]).filter(is_held).collect();
+    numbers.map(|friend| &people[friend]).collect()
+}
 
-    let mut known: Vec<_> = friends.iter().flat_map(|friend| friend.host.list_senders()).collect();
+/// Lists a member's addresses from which no packet has reached a friend, and which no user has given out.
+pub(super) fn list_unseen(world: &World, member: usize) -> Vec<IpAddr> {
+    let people = &world.circle.people;
+    let owner = world.draw.find_router_owner(member);
+    let mut known: Vec<_> = list_friends(world, member).iter().flat_map(|friend| friend.host.list_senders()).collect();
     known.extend(people[owner].list_given_out());
     if matches!(world.draw.members[owner].home, Home::DynDns(_)) {
         known.push(people[owner].host.public);
     }
     let known = BTreeSet::from_iter(known.into_iter().map(write_home));
-    for address in held {
-        assert!(
-            known.contains(&write_home(address)),
-            "friends hold {}'s unseen address {address}",
-            people[member].name
-        );
+    list_home_addresses(&people[member]).filter(|address| !known.contains(&write_home(*address))).collect()
+}
+
+/// No friend may hold such an address.
+fn check_home(world: &World, member: usize) {
+    let (person, friends) = (&world.circle.people[member], list_friends(world, member));
+    let is_held = |address: &IpAddr| friends.iter().any(|friend| friend.has_saved(*address));
+    // A friend saves an address only after its packet has arrived, so this is read first.
+    let held: Vec<_> = list_home_addresses(person).filter(is_held).collect();
+    for address in list_unseen(world, member) {
+        assert!(!held.contains(&address), "friends hold {}'s unseen address {address}", person.name);
     }
 }
 

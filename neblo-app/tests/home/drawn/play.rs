@@ -1,10 +1,11 @@
 //! Plays the evening on which a circle forms, and the morning after a change.
 
+use std::net::IpAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::causes::find_cause;
-use super::disclosure::{check_disclosure, watch_packets};
+use super::disclosure::{check_disclosure, list_unseen, watch_packets};
 use super::draw::{Draw, Extra, Home, Name};
 use super::ways::{EVENING_PORT, MORNING_PORT, Ways, forward_probes};
 use super::world::World;
@@ -59,8 +60,11 @@ pub(super) fn play(draw: &Draw, record: &mut Record) {
         record.note_time("whole", countdown);
         thread::sleep(EVENING);
         check_disclosure(&world);
+        // Where all talk within a mesh VPN, nobody sees a friend's open port. Its node must not tell that address.
+        let members = if draw.has_mesh { 0..draw.members.len() } else { 0..0 };
+        let unseen: Vec<_> = members.flat_map(|member| list_unseen(&world, member)).collect();
         pass_night(&mut world);
-        check_morning(&world, &ways, record);
+        check_morning(&world, &ways, &unseen, record);
     } else {
         check_those_inside(&world, &ways, countdown);
         check_explanations(&world, &ways, false, countdown, record);
@@ -109,14 +113,14 @@ fn pass_night(world: &mut World) {
     world.reconnect_behind_kill_switches();
 }
 
-fn check_morning(world: &World, before: &Ways, record: &mut Record) {
+fn check_morning(world: &World, before: &Ways, unseen: &[IpAddr], record: &mut Record) {
     let World { circle, draw, .. } = world;
     let whole = Countdown::start(WHOLE_WITHIN);
     let noticed = Countdown::start(NOTICED_WITHIN);
     if let Some(sleeper) = draw.sleeper {
         circle.people[sleeper].run("neblo up --background");
     }
-    let ways = Ways::probe(world, MORNING_PORT);
+    let ways = Ways::probe(world, MORNING_PORT).exclude(unseen);
     let people = circle.people.len();
     if ways.select_known(before).find_way_in(people).is_some() {
         record.note("then a known way in");

@@ -70,6 +70,12 @@ impl Ways {
         Self(self.0.intersection(&before.0).copied().collect())
     }
 
+    /// Leaves out the ways to these addresses.
+    pub(super) fn exclude(mut self, addresses: &[IpAddr]) -> Self {
+        self.0.retain(|way| !addresses.iter().any(|address| way.address == Address::Ip(*address)));
+        self
+    }
+
     pub(super) fn has_way(&self, from: usize, to: usize) -> bool {
         from == to || self.0.iter().any(|way| way.from == from && way.to == to)
     }
