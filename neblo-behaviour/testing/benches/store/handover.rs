@@ -11,7 +11,8 @@ use neblo_testing::Testnet;
 use crate::neblo::{NebloNode, start_with};
 use crate::network::{StoreNode, create_value};
 
-const SIZES: [usize; 3] = [10_000, 100_000, 1_000_000];
+/// A node that leaves has a minute to hand over. A million values take longer than that on these lines.
+const SIZES: [usize; 3] = [5_000, 50_000, 500_000];
 
 /// Writes a file with values. It puts them into memory first, because a synced write for each would take minutes.
 async fn fill_file(net: &Testnet, file: &Path, count: usize) {
