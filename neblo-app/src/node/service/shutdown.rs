@@ -3,19 +3,23 @@
 use std::time::Duration;
 
 use super::Service;
-use crate::model::{NodeNeed, NodeUse};
+use crate::model::{NodeNeed, NodeUse, Unconfirmed};
 
-/// Time for finding out which publications for later are deleted.
-const CHECK_WITHIN: Duration = Duration::from_secs(3);
+/// Time for finding out which publications for later are deleted. The search for a moved file takes seconds on a cold disk.
+const CHECK_WITHIN: Duration = Duration::from_secs(20);
 
 impl Service {
     /// Asks the node to leave its network and end. Returns who needs it.
     ///
     /// It first delivers what its user has taken back, because a keeper would otherwise list that with the next batch.
     pub(crate) async fn request_stop(&self) -> NodeNeed {
-        let _is_slow = self.node.clock().timeout(CHECK_WITHIN, self.publications.check_those_for_later()).await;
+        let checked = self.node.clock().timeout(CHECK_WITHIN, self.publications.check_those_for_later()).await;
         self.node.wait_for_confirmations(|_| true).await;
-        let need = self.describe_need().await;
+        let mut need = self.describe_need().await;
+        if checked.is_err() {
+            let name = "a file for later, if you have deleted one".to_owned();
+            need.unconfirmed.push(Unconfirmed { name, reason: "its disk has not answered in time".to_owned() });
+        }
         self.stop_requested.cancel();
         need
     }
