@@ -17,8 +17,20 @@ pub fn find_program() -> io::Result<PathBuf> {
 }
 
 /// Whether systemd runs this process as a service.
-pub(crate) fn is_service() -> bool {
+pub fn is_service() -> bool {
     std::env::var_os("NOTIFY_SOCKET").is_some()
+}
+
+/// Returns a text that changes each time the computer starts. Only Linux and macOS have one.
+pub fn read_boot_id() -> io::Result<String> {
+    if crate::SYSTEM != crate::System::MacOs {
+        return std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    }
+    let output = Command::new("/usr/sbin/sysctl").args(["-n", "kern.bootsessionuuid"]).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(format!("sysctl has ended with {}", output.status)));
+    }
+    String::from_utf8(output.stdout).map_err(io::Error::other)
 }
 
 /// Prepares this program for a command whose children outlive this process. It blocks for a moment.

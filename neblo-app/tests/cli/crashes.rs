@@ -1,4 +1,4 @@
-//! Tests that a node in the background starts again after a crash, and only then.
+//! Tests that a node in the background starts again after a crash, and only then. A service must end a loop of crashes too.
 
 use std::fs;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use serde_json::Value;
 use tempfile::{TempDir, tempdir};
 
-use crate::harness::{Finished, Signal, run, wait_until};
+use crate::harness::{Finished, Node, Signal, finish, neblo, run, wait_until};
 
 const SOON: Duration = Duration::from_secs(30);
 const STATE: usize = 0;
@@ -93,4 +93,39 @@ fn a_killed_node_stays_off_and_can_be_started_at_once() {
     }
     Signal::Kill.send_to(node.read_process_id());
     assert!(!node.wait_for_refusal("was killed").contains("starts again"));
+}
+
+/// The test takes the part of the service manager, which is known by a variable.
+#[test]
+fn a_service_names_its_crashes_and_stays_off_after_the_fifth() {
+    for (variable, final_exit, log) in [("NOTIFY_SOCKET", 2, "journalctl _PID="), ("NEBLO_LAUNCHD", 0, "neblo.log")] {
+        let dir = tempdir().unwrap();
+        let prepare = || {
+            let mut command = neblo();
+            command.env(variable, dir.path().join("manager"));
+            command
+        };
+        let listen = ["--listen", "/ip4/127.0.0.1/tcp/0"];
+        let start = || Node::start_with(prepare(), dir.path(), &listen, |mut command| command.spawn());
+        for crashes in 0..5 {
+            let mut node = start();
+            assert_eq!(node.status()["last_crash"]["count"].as_u64().unwrap_or(0), crashes);
+            node.kill();
+        }
+        let last = prepare().args(["up", "--data-dir"]).arg(dir.path()).args(listen).output().unwrap();
+        assert!(finish(last).expect(final_exit).stderr.contains("it stays off"));
+        let said = run(&["status", "--data-dir", dir.path().to_str().unwrap()]).expect(3).stderr;
+        assert!(said.contains("5 times within an hour") && said.contains(log), "{said}");
+
+        // Its user starts it again. Neither a stop nor a power cut counts as a crash.
+        let mut node = start();
+        node.run(&["stop"]).expect(0);
+        node.wait(SOON);
+        start().kill();
+        let marker = dir.path().join("neblo.run");
+        let mut run: Value = serde_json::from_slice(&fs::read(&marker).unwrap()).unwrap();
+        run["boot_id"] = "an earlier boot".into();
+        fs::write(&marker, run.to_string()).unwrap();
+        assert!(start().status()["last_crash"].is_null());
+    }
 }

@@ -15,7 +15,7 @@ use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, 
 
 use super::data_dir::{DataDirs, check_settings, claim, find_default_network, is_running, probe_node, read_network};
 use super::{
-    Env, background, crash::cancel_restart, last_start::read_reach_args, stop::stop_node, supervisor::LOG_FILE,
+    Env, background, crash::cancel_restart, last_start::read_reach_args, service_run::UNDER_LAUNCHD, stop::stop_node, supervisor::LOG_FILE,
 };
 use crate::{
     config::{Config, Overrides, Settings},
@@ -31,8 +31,6 @@ use crate::{
 const REACHED_WITHIN: Duration = Duration::from_secs(3);
 /// Tries of a step that may fail for a while, one each second. launchd takes up to some seconds to unload a job.
 const TRIES: u32 = 15;
-/// Tells a node that launchd has started it.
-pub(super) const UNDER_LAUNCHD: &str = "NEBLO_LAUNCHD";
 
 /// Chooses the exit code after a failure. launchd starts a node again after any but 0, and an error in the settings would stay.
 pub(super) fn choose_exit(code: Code) -> u8 {

@@ -1,7 +1,7 @@
-//! The record of a background node's last crash. Its supervisor writes it, and commands tell the user.
+//! The record of a node's last crash. A supervisor or the next run of a service writes it, and commands tell the user.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 use neblo_durable::{Durability, replace_file_with};
@@ -16,6 +16,28 @@ use crate::{
 const FILE: &str = "neblo.crash";
 /// Seconds for which the status of a running node names a crash.
 const SHOWN_FOR: u64 = 7 * 86_400;
+/// Seconds before each restart by a supervisor. After one more crash, the node stays off.
+const RESTART_PAUSES: [u64; 4] = [2, 10, 30, 120];
+/// Only crashes within so many seconds count.
+const CRASH_WINDOW: u64 = 3_600;
+
+/// The times of a node's recent crashes, in seconds since 1970.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct CrashCounter(Vec<u64>);
+
+impl CrashCounter {
+    /// Adds a crash. Returns the seconds until the restart, or `None` if the node has crashed too often.
+    pub(super) fn add(&mut self, now: u64) -> Option<u64> {
+        self.0.retain(|crash| now.abs_diff(*crash) < CRASH_WINDOW);
+        let pause = RESTART_PAUSES.get(self.0.len()).copied();
+        self.0.push(now);
+        pause
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+}
 
 /// A node's end that nobody has asked it for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +54,8 @@ pub(super) struct Crash {
     pub(super) count: usize,
     /// When the supervisor starts the node again, in seconds since 1970.
     pub(super) restart_at: Option<u64>,
-    pub(super) log: PathBuf,
+    /// The path of its log, or the command that shows it.
+    pub(super) log: String,
 }
 
 pub(super) fn read_unix_time() -> u64 {
@@ -62,8 +85,8 @@ impl Crash {
     pub(super) fn describe(&self) -> String {
         let verb = if self.is_killed { "was killed" } else { "has crashed" };
         let repeats = if self.count > 1 { format!(", {} times within an hour", self.count) } else { String::new() };
-        let (moment, log) = (describe_moment(self.time), self.log.display());
-        format!("the node {verb} on {moment} ({}){repeats}; its log is {log}", self.cause)
+        let moment = describe_moment(self.time);
+        format!("the node {verb} on {moment} ({}){repeats}; its log is {}", self.cause, self.log)
     }
 }
 
@@ -91,5 +114,20 @@ pub(super) fn explain_absence(data_dir: &Path, mut problem: Problem) -> Problem 
     match crash.find_seconds_to_restart() {
         Some(seconds) => problem.hint(format!("wait; it starts again by itself in {}", describe_time(seconds))),
         None => problem,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_grow_and_end_in_a_loop_of_crashes_but_not_after_rare_ones() {
+        let list_pauses = |minutes: u64| {
+            let mut crashes = CrashCounter::default();
+            Vec::from_iter((0..5).map(|number| crashes.add(number * minutes * 60)))
+        };
+        assert_eq!(list_pauses(3), [Some(2), Some(10), Some(30), Some(120), None]);
+        assert_eq!(list_pauses(61), [Some(2); 5]);
     }
 }

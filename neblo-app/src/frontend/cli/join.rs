@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
-use neblo_host::{Error, JoinCode};
+use neblo_host::JoinCode;
 use neblo_platform::shell::END_OF_INPUT;
 use tokio::time::{Instant, sleep};
 
 use super::{
     Env,
-    ask::{Answered, ask},
+    accepting::{accept, confirm},
     background,
     data_dir::{DataDirs, claim, probe_node, read_network},
     input::read_input,
@@ -28,8 +28,8 @@ use crate::{
         foreground::readiness::{describe_circle, explain_wait},
         output::Output,
     },
-    node::{IDENTITY_FILE, membership::prepare_to_accept},
-    problem::{Code, NextStep, NodeProblem, Problem, quote},
+    node::IDENTITY_FILE,
+    problem::{Problem, quote},
 };
 
 /// Time after which the command says why the node is not in yet. Dials to addresses that nobody answers fail after 10 s.
@@ -192,47 +192,6 @@ pub(super) async fn report_entry(out: Output, client: &Client) -> Result<(), Pro
             return Ok(());
         }
         sleep(Duration::from_millis(200)).await;
-    }
-}
-
-/// Saves a pasted text in the data directory. Its user has agreed to its path policy.
-pub(super) fn accept(data_dir: &Path, pasted: &Pasted, same_network: bool, out: Output) -> Result<(), Problem> {
-    let network = pasted.network();
-    let secret = match pasted {
-        Pasted::Invitation(code) => code.network.secret,
-        Pasted::Recovery(text) => text.network().secret,
-        Pasted::Addresses(_) => None,
-    };
-    let builder = prepare_to_accept(data_dir, network, secret)?;
-    let accepted = match pasted {
-        Pasted::Invitation(code) => builder.allow_paper_policy(true).allow_merge(same_network).accept(code),
-        Pasted::Addresses(message) => builder.accept_addresses(message),
-        Pasted::Recovery(text) => builder.recover(text),
-    };
-    match accepted {
-        Ok(_) => Ok(()),
-        Err(Error::MayMerge) => {
-            let merges = format!(
-                "you are already in a network named {network}, but know nobody in this code; if it is for another one, \
-                 both become one, and all members can find what you publish"
-            );
-            confirm(out, &merges, "--same-network, or keep the networks apart with --data-dir and a new folder")?;
-            accept(data_dir, pasted, true, out)
-        }
-        Err(Error::OtherNetwork) => {
-            let problem = NodeProblem::usage(format!("you are already in another network named {network}"));
-            Err(problem.next(NextStep::UseAnotherDirectory).into())
-        }
-        Err(error) => Err(NodeProblem::from(error).into()),
-    }
-}
-
-/// Asks for confirmation in a terminal. Without one, the user must pass `option`.
-fn confirm(out: Output, why: &str, option: &str) -> Result<(), Problem> {
-    match ask(out, &format!("{why}.\nJoin?")) {
-        Some(Answered::Yes) => Ok(()),
-        Some(_) => Err(Problem::new(Code::Interrupted, "not joined")),
-        None => Err(Problem::usage(why).hint(format!("if you want that, add {option}"))),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The command line.
 
+mod accepting;
 mod address;
 mod ask;
 mod autostart;
@@ -30,6 +31,7 @@ mod recover;
 mod remove;
 mod running;
 mod search;
+mod service_run;
 mod status;
 mod stop;
 mod supervisor;

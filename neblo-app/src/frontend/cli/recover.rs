@@ -6,10 +6,10 @@ use clap::Args;
 use neblo_host::{RecoveryText, code::CodeError};
 
 use super::{
-    Env, background,
+    Env, accepting::accept, background,
     data_dir::{claim, probe_node},
     input::read_input,
-    join::{accept, check_network_option, report_entry, stop_newcomer, write_node_args},
+    join::{check_network_option, report_entry, stop_newcomer, write_node_args},
     up::{ReachArgs, save_meeting},
 };
 use crate::{

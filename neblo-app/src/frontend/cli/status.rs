@@ -46,7 +46,7 @@ pub(super) struct Status {
     details: bool,
 }
 
-/// The node's status, with what only its supervisor knows.
+/// The node's status, with its last crash.
 #[derive(Serialize)]
 struct Report<'a> {
     #[serde(flatten)]

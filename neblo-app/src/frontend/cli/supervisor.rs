@@ -5,11 +5,11 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use neblo_platform::{memory::count_oom_kills, process};
 
-use super::crash::{Crash, read_unix_time};
+use super::crash::{Crash, CrashCounter, read_unix_time};
 use crate::{node::IDENTITY_FILE, storage::store::is_locked};
 
 /// Tells a process that it is a supervisor. Its value is the data directory.
@@ -18,24 +18,6 @@ pub(super) const SUPERVISES: &str = "NEBLO_SUPERVISES";
 pub(super) const DETACHED: &str = "NEBLO_DETACHED";
 /// The file in the data directory with the messages of such a node.
 pub(super) const LOG_FILE: &str = "neblo.log";
-/// Seconds before each restart. After one more crash, the node stays off.
-const RESTART_PAUSES: [u64; 4] = [2, 10, 30, 120];
-/// Only crashes within this time count.
-const CRASH_WINDOW: Duration = Duration::from_secs(3_600);
-
-/// Counts the recent crashes of a node.
-#[derive(Debug, Default)]
-struct CrashCounter(Vec<Instant>);
-
-impl CrashCounter {
-    /// Adds a crash. Returns the seconds until the restart, or `None` if the node has crashed too often.
-    fn add(&mut self, now: Instant) -> Option<u64> {
-        self.0.retain(|crash| now.duration_since(*crash) < CRASH_WINDOW);
-        let pause = RESTART_PAUSES.get(self.0.len()).copied();
-        self.0.push(now);
-        pause
-    }
-}
 
 /// Runs this process as a supervisor, if it was started as one. The node gets its arguments.
 pub(super) fn run_as_supervisor() -> Option<ExitCode> {
@@ -62,16 +44,16 @@ fn supervise(data_dir: &Path) -> io::Result<ExitCode> {
         if !has_crashed && !is_signalled {
             return Ok(exit);
         }
-        let pause = if has_crashed { crashes.add(Instant::now()) } else { None };
         let time = read_unix_time();
+        let pause = if has_crashed { crashes.add(time) } else { None };
         let crash = Crash {
             pid: node.id(),
             time,
             cause: status.to_string(),
             is_killed: !has_crashed,
-            count: if has_crashed { crashes.0.len() } else { 0 },
+            count: if has_crashed { crashes.count() } else { 0 },
             restart_at: pause.map(|pause| time.saturating_add(pause)),
-            log: data_dir.join(LOG_FILE),
+            log: data_dir.join(LOG_FILE).display().to_string(),
         };
         let is_saved = crash.save(data_dir).is_ok();
         let Some(pause) = pause else {
@@ -98,20 +80,4 @@ fn start_node() -> io::Result<Child> {
 
 fn write_to_log(line: &str) {
     let _is_full = writeln!(io::stderr(), "{line}");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pauses_grow_and_end_in_a_loop_of_crashes_but_not_after_rare_ones() {
-        let begun = Instant::now();
-        let list_pauses = |minutes: u64| {
-            let mut crashes = CrashCounter::default();
-            Vec::from_iter((0..5).map(|number| crashes.add(begun + Duration::from_secs(number * minutes * 60))))
-        };
-        assert_eq!(list_pauses(3), [Some(2), Some(10), Some(30), Some(120), None]);
-        assert_eq!(list_pauses(61), [Some(2); 5]);
-    }
 }

@@ -16,7 +16,7 @@ use crate::{
         api::{Client, Invitation, socket_path},
         cli::{
             data_dir::{claim, is_running},
-            join::accept,
+            accepting::accept,
         },
         demo::{Transport, check_descriptors, choose_listen_address, create_folder},
         foreground::run::run_with_metrics,

@@ -14,7 +14,7 @@ use crate::{
     formats::{codes::circle::Pasted, network::shorten_title},
     frontend::{
         api::PageAddress,
-        cli::{autostart::UNDER_LAUNCHD, data_dir::DataDirs, supervisor::DETACHED},
+        cli::{data_dir::DataDirs, service_run::UNDER_LAUNCHD, supervisor::DETACHED},
     },
     problem::{ErrorObject, Problem},
     tasks,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use self::calls::{AfterStop, PageCalls};
-use super::{Env, background::keep_log_short, crash, join::accept, stop::wait_until_stopped, supervisor::LOG_FILE};
+use super::{Env, accepting::accept, background::keep_log_short, crash, service_run::ServiceRun, stop::wait_until_stopped, supervisor::LOG_FILE};
 use crate::{
     config::{Overrides, Settings},
     frontend::{foreground::run::run_with_metrics, output::Output},
@@ -32,6 +32,7 @@ pub(super) async fn run_node(
 ) -> Result<(), Problem> {
     let calls = Arc::new(PageCalls::new(data_dir));
     crash::cancel_restart(data_dir)?;
+    let _run = ServiceRun::begin(data_dir)?;
     loop {
         tokio::select! {
             ended = run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
