@@ -7,10 +7,10 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
-from .names import Names
+from .names import Names, Unnameable
 from .snapshot import RULE
 from .surface import Item, Surface, escape
-from .syntax import Scope, Unnameable, write_list, write_tuple
+from .syntax import Scope, write_list, write_tuple
 
 AUTO_TRAITS = ["Send", "Sync", "Unpin", "std::panic::UnwindSafe", "std::panic::RefUnwindSafe"]
 # No program can rely on these.

@@ -6,7 +6,6 @@ from pathlib import Path
 
 from .compiler import Build, Crate, Failure
 from .surface import Item, Surface
-from .syntax import Unnameable
 
 PRELUDE = {
     f"std::{path}": path.split("::")[1]
@@ -38,6 +37,10 @@ PRELUDE = {
         "vec::Vec",
     ]
 }
+
+
+class Unnameable(Exception):
+    """No program can write this type or trait."""
 
 
 class Names:

@@ -1,23 +1,16 @@
 """Writes the types and generics of rustdoc's JSON as Rust."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from .compiler import Failure, Json
+from .names import Names
 from .surface import Item
-
-if TYPE_CHECKING:
-    from .names import Names
-
-
-class Unnameable(Exception):
-    """No program can write this type or trait."""
 
 
 class Scope:
     """The generics of one claim. It collects parameters and bounds while it writes types."""
 
-    def __init__(self, item: Item, names: "Names") -> None:
+    def __init__(self, item: Item, names: Names) -> None:
         self.item, self.names = item, names
         self.lifetimes, self.parameters, self.predicates = [], [], []
         # What stands for `Self`, or for another parameter.

@@ -43,10 +43,14 @@ impl SessionFile {
 
     pub(crate) fn save(&self, saved: &Saved) {
         let (Some(path), Ok(bytes)) = (&self.0, serde_json::to_vec(saved)) else { return };
-        let _is_full = replace_file(path, &bytes);
+        if let Err(error) = replace_file(path, &bytes) {
+            tracing::warn!(target: "neblo", %error, "cannot save the page's sessions, so a restart may end them");
+        }
     }
 
     pub(crate) fn forget(&self) {
-        let _is_gone = self.0.as_deref().map(remove_file);
+        if let Some(Err(error)) = self.0.as_deref().map(remove_file) {
+            tracing::warn!(target: "neblo", %error, "cannot delete the page's sessions");
+        }
     }
 }

@@ -4,6 +4,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use multiaddr::Protocol;
+
 /// A public network: the first 3 bytes of an IPv4 address, or the first 6 of an IPv6 address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Prefix {
@@ -13,39 +15,20 @@ pub enum Prefix {
     V6([u8; 6]),
 }
 
-// Codes of multiaddr components (https://github.com/multiformats/multicodec).
-const IP4: u64 = 4;
-const IP6: u64 = 41;
-/// `dns`, `dns4`, `dns6` and `dnsaddr`: names in place of an IP address.
-const NAMES: [u64; 4] = [53, 54, 55, 56];
-/// `p2p-circuit`.
-const CIRCUIT: u64 = 290;
-/// `tcp` and `udp`. Their value is a port of two bytes.
-const PORTS: [u64; 2] = [6, 273];
-/// `tls`, `noise`, `quic`, `quic-v1`, `webtransport`, `ws`, `wss`, `http` and `webrtc-direct`. They have no value.
-const WITHOUT_VALUE: [u64; 9] = [448, 454, 460, 461, 465, 477, 478, 480, 280];
-/// `p2p`, `sni` and `certhash`. The length of their value precedes it.
-const LENGTH_PREFIXED: [u64; 3] = [421, 449, 466];
-
 impl Prefix {
     /// Returns the public network of a binary multiaddr.
     ///
     /// Returns `None` for names and non-public addresses: loopback, private, link-local, carrier-shared or memory. Addresses
     /// through a relay also give `None`, because they say nothing about the peer.
     pub fn of(address: &[u8]) -> Option<Self> {
-        let (code, rest) = varint(address)?;
-        let (prefix, rest) = match code {
-            IP4 => {
-                let (ip, rest) = rest.split_first_chunk::<4>()?;
-                (of_v4(Ipv4Addr::from(*ip))?, rest)
-            }
-            IP6 => {
-                let (ip, rest) = rest.split_first_chunk::<16>()?;
-                (of_v6(Ipv6Addr::from(*ip))?, rest)
-            }
-            _ => return None,
-        };
-        (!circuit_follows(rest)).then_some(prefix)
+        if is_circuit(address) {
+            return None;
+        }
+        match read_components(address).next()? {
+            Protocol::Ip4(ip) => of_v4(ip),
+            Protocol::Ip6(ip) => of_v6(ip),
+            _ => None,
+        }
     }
 }
 
@@ -60,24 +43,25 @@ pub enum IpVersion {
 
 /// Reads the IP version of a binary multiaddr. Returns `None` for names.
 pub fn read_ip_version(address: &[u8]) -> Option<IpVersion> {
-    match varint(address)?.0 {
-        IP4 => Some(IpVersion::V4),
-        IP6 => Some(IpVersion::V6),
+    match read_components(address).next()? {
+        Protocol::Ip4(_) => Some(IpVersion::V4),
+        Protocol::Ip6(_) => Some(IpVersion::V6),
         _ => None,
     }
 }
 
 /// Returns whether a binary multiaddr is a circuit: it leads through a relay to the peer.
 pub fn is_circuit(address: &[u8]) -> bool {
-    let Some((code, rest)) = varint(address) else { return false };
-    let after_host = match code {
-        IP4 => rest.get(4..),
-        IP6 => rest.get(16..),
-        code if NAMES.contains(&code) => skip_length_prefixed(rest),
-        // The address of a relay may be its identity alone.
-        _ => Some(address),
-    };
-    after_host.is_some_and(circuit_follows)
+    read_components(address).any(|component| component == Protocol::P2pCircuit)
+}
+
+/// Reads components up to the first that is unknown or damaged. So a peer cannot hide its network behind such a one.
+fn read_components(mut rest: &[u8]) -> impl Iterator<Item = Protocol<'_>> {
+    std::iter::from_fn(move || {
+        let (component, after) = Protocol::from_bytes(rest).ok()?;
+        rest = after;
+        Some(component)
+    })
 }
 
 fn of_v4(ip: Ipv4Addr) -> Option<Prefix> {
@@ -98,46 +82,13 @@ fn of_v6(ip: Ipv6Addr) -> Option<Prefix> {
     is_public.then_some(Prefix::V6([a, b, c, d, e, f]))
 }
 
-/// Returns whether a circuit follows. Unknown components end the search, so a peer cannot hide its network behind them.
-fn circuit_follows(mut rest: &[u8]) -> bool {
-    while let Some((code, after)) = varint(rest) {
-        let next = match code {
-            CIRCUIT => return true,
-            code if PORTS.contains(&code) => after.get(2..),
-            code if WITHOUT_VALUE.contains(&code) => Some(after),
-            code if LENGTH_PREFIXED.contains(&code) => skip_length_prefixed(after),
-            _ => None,
-        };
-        match next {
-            Some(next) => rest = next,
-            None => return false,
-        }
-    }
-    false
-}
-
-/// Skips a value with a length prefix. Returns the rest.
-fn skip_length_prefixed(bytes: &[u8]) -> Option<&[u8]> {
-    let (len, after) = varint(bytes)?;
-    after.get(usize::try_from(len).ok()?..)
-}
-
-/// Reads an unsigned varint of at most five bytes. Returns it and the rest.
-fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let mut value = 0;
-    for (nth, byte) in bytes.iter().enumerate().take(5) {
-        value |= u64::from(byte & 0x7f) << (7 * nth);
-        if byte & 0x80 == 0 {
-            return Some((value, bytes.get(nth + 1..)?));
-        }
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use neblo_fuzz::{Run, fuzz_tests};
+
+    /// `/p2p/`, with an identity hash of three bytes.
+    const RELAY_ID: &[u8] = &[0xa5, 0x03, 5, 0, 3, 1, 2, 3];
 
     fn v4(ip: [u8; 4], more: &[u8]) -> Vec<u8> {
         [&[4], &ip[..], more].concat()
@@ -185,7 +136,7 @@ mod tests {
 
     #[test]
     fn relayed_addresses_have_no_prefix_whatever_their_ports() {
-        let peer = [&[0xa5, 0x03, 3][..], &[1, 2, 3]].concat();
+        let peer = RELAY_ID.to_vec();
         let relayed = [&[6, 0x10, 0x01][..], &peer, &[0xa2, 0x02]].concat();
         assert_eq!(Prefix::of(&v4([203, 0, 113, 7], &relayed)), None);
         let named = [&[54, 2, b'a', b'b'][..], &relayed].concat();
@@ -202,7 +153,7 @@ mod tests {
 
     #[test]
     fn circuits_differ_from_direct_addresses() {
-        let hop = [&[0xa5, 0x03, 3][..], &[1, 2, 3], &[0xa2, 0x02]].concat();
+        let hop = [RELAY_ID, &[0xa2, 0x02]].concat();
         let over_tcp = [&[6, 0x10, 0x01][..], &hop].concat();
         let over_quic = [&[0x91, 0x02, 0x10, 0x01, 0xcd, 0x03][..], &hop].concat();
         for more in [&over_tcp, &over_quic] {

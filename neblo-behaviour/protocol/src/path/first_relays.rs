@@ -15,7 +15,6 @@ use rand::Rng;
 
 use super::View;
 use super::backed_off::{AVOID_DEAD_FOR, BackedOff};
-use super::pool::FirstPool;
 use super::reach::Reach;
 use crate::address::OverlayAddr;
 use crate::circle::People;
@@ -38,6 +37,17 @@ pub(crate) struct Draw {
     pub(crate) people: usize,
     /// Whether slow members filled it up.
     pub(crate) has_slow: bool,
+}
+
+/// The possible first relays, split by whether this peer draws among them.
+#[derive(Debug)]
+pub(super) struct FirstPool<P> {
+    pub(super) members: Vec<P>,
+    /// Whether slow members fill it up.
+    pub(super) has_slow: bool,
+    pub(super) left_out: Vec<P>,
+    /// Those left out that this peer does not keep either, because they are slow.
+    pub(super) slow: Vec<P>,
 }
 
 /// A first relay.
@@ -557,7 +567,7 @@ mod tests {
 
     #[test]
     fn a_home_node_starts_at_a_relay_with_an_address_if_there_is_one() {
-        let circuit = [&[54, 1, b'x', 6, 0x10, 0x01, 0xa5, 0x03, 3][..], &[1, 2, 3], &[0xa2, 0x02]].concat();
+        let circuit = [&[54, 1, b'x', 6, 0x10, 0x01, 0xa5, 0x03, 3][..], &[0, 1, 7], &[0xa2, 0x02]].concat();
         let mut members = view(&(1..=30).collect::<Vec<u32>>());
         // One home node has a circuit relay. The others state no address.
         for relay in members.relays.iter_mut().filter(|relay| relay.peer > 1) {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use derive_where::derive_where;
 
-use super::first_relays::{Candidates, Draw};
+use super::first_relays::{Candidates, Draw, FirstPool};
 use super::own_paths::OwnPath;
 use super::speeds::{FIRST_RELAYS_REMAIN, LATER_RELAYS_REMAIN};
 use super::{PathCtx, PathEvent, Paths};
@@ -30,17 +30,6 @@ pub(crate) struct Routes<P> {
     pub(crate) relayed: BTreeSet<P>,
     /// They reach many others only through circuits. This peer may be one of them.
     pub(crate) limited: BTreeSet<P>,
-}
-
-/// The possible first relays, split by whether this peer draws among them.
-#[derive(Debug)]
-pub(super) struct FirstPool<P> {
-    pub(super) members: Vec<P>,
-    /// Whether slow members fill it up.
-    has_slow: bool,
-    pub(super) left_out: Vec<P>,
-    /// Those left out that this peer does not keep either, because they are slow.
-    pub(super) slow: Vec<P>,
 }
 
 impl<P: Peer> Paths<P> {

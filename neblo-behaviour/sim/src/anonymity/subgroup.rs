@@ -104,7 +104,7 @@ impl From<Setting> for Mix {
 /// The contact of a member that is reachable only through a libp2p relay.
 fn relayed(peer: u32) -> Contact<u32> {
     // /dns4/x/tcp/4097/p2p/<3 bytes>/p2p-circuit
-    let circuit = [&[54, 1, b'x', 6, 0x10, 0x01, 0xa5, 0x03, 3][..], &[1, 2, 3], &[0xa2, 0x02]].concat();
+    let circuit = [&[54, 1, b'x', 6, 0x10, 0x01, 0xa5, 0x03, 3][..], &[0, 1, 7], &[0xa2, 0x02]].concat();
     Contact::new(peer, vec![circuit])
 }
 

@@ -9,7 +9,7 @@ use neblo_protocol::node::Input;
 const MAKES_WAY_WITHIN: Duration = Duration::from_secs(10);
 
 /// `/ip4/203.0.113.7/tcp/4001/p2p/<relay>/p2p-circuit`.
-pub(crate) const CIRCUIT: [u8; 16] = [4, 203, 0, 113, 7, 6, 0x0f, 0xa1, 0xa5, 0x03, 3, 1, 2, 3, 0xa2, 0x02];
+pub(crate) const CIRCUIT: [u8; 16] = [4, 203, 0, 113, 7, 6, 0x0f, 0xa1, 0xa5, 0x03, 3, 0, 1, 7, 0xa2, 0x02];
 
 /// Adds a host that joins through the first one.
 fn join(sim: &mut Simulation, config: &Config, relayed: bool) -> u32 {

@@ -7,7 +7,7 @@
 //! | whether a publication has a row now | `rows` |
 //! | what follows from a check of its source | `sources` |
 //! | when keepers get it, and serve it alone | `keepers` |
-//! | what keepers must drop, and when they hear of it | `revocations` |
+//! | what keepers must drop, and when they hear of it | `revocations`, `urgent_revocations` |
 
 mod choices;
 mod keepers;
@@ -19,6 +19,7 @@ mod sources;
 mod step;
 #[cfg(test)]
 mod tests;
+mod urgent_revocations;
 mod version;
 
 use rand::Rng;

@@ -6,11 +6,9 @@ use std::collections::BTreeSet;
 
 use super::lessor::{Ending, Lessor, Predecessor};
 use super::step::{Action, Step};
+use super::urgent_revocations::UrgentRevocations;
 use crate::{
-    formats::metadata::{
-        lease::LeaseKey,
-        revocation::{RevocationRow, Scope, to_prefix},
-    },
+    formats::metadata::revocation::{RevocationRow, Scope, to_prefix},
     node::context::{comeback::Attendance, revocation_posts::DelayedRevocation},
     storage::{content::Root, index::Leases},
 };
@@ -22,35 +20,6 @@ impl Lessor {
     /// Returns whether a keeper has a whole copy of this version, as far as the node knows.
     pub(crate) fn is_kept(&self, leases: &Leases) -> bool {
         self.find_confirmed_day().is_some() || leases.holders(self.id()).any(|(holder, _)| holder.is_whole)
-    }
-}
-
-/// Revocations that go out at once.
-pub(crate) struct UrgentRevocations {
-    lessor: Lessor,
-    rows: Vec<RevocationRow>,
-    /// With an ending, the rows are for whole versions.
-    ending: Option<Ending>,
-    today: u32,
-    /// Whether a keeper has a copy, even if the catalogue does not list it now.
-    pub(crate) is_kept: bool,
-    /// Whether a copy may have no row, so that only a post reaches its keeper.
-    pub(crate) needs_post: bool,
-}
-
-impl UrgentRevocations {
-    /// Returns whether they take along the revocations that wait under this key. Earlier versions must not stay listed until the batch.
-    pub(crate) fn hastens(&self, key: LeaseKey) -> bool {
-        self.ending.is_some() && key == self.lessor.key
-    }
-
-    /// Lists its rows, and those that replace the `hastened` ones.
-    pub(crate) fn list_rows(&self, hastened: &[RevocationRow]) -> Vec<RevocationRow> {
-        let sign_again = |row: &RevocationRow| {
-            let ending = self.ending.filter(|_| row.scope() != Scope::Final).unwrap_or(Ending::Unpublished);
-            self.lessor.sign_revocation(row.id.serial, ending, self.today)
-        };
-        self.rows.iter().cloned().chain(hastened.iter().map(sign_again)).collect()
     }
 }
 

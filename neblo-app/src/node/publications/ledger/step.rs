@@ -12,7 +12,7 @@ use super::{
     choices::Choices,
     lessor::{Ending, Lessor, Predecessor},
     record::Record,
-    revocations::UrgentRevocations,
+    urgent_revocations::UrgentRevocations,
     version::Version,
 };
 use crate::{
