@@ -108,7 +108,7 @@ impl Node {
         let net = Arc::new(Net::start(&config, data.clone(), attach).await?);
         let handle = net.host().handle().clone();
         let (service, tasks) =
-            Service::start(context::Context::new(net.clone(), data.clone(), config.clone())?).await?;
+            Service::start(context::Context::new(net.clone(), data.clone(), config.clone()).await?).await?;
         Ok(Self { net, handle, service, tasks, config, data })
     }
 
@@ -172,5 +172,7 @@ impl From<StoreError> for NodeProblem {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
 ) -> Result<T, NodeProblem> {
-    tasks::spawn_blocking(work).await?
+    tasks::spawn_blocking(work)
+        .await?
+        .inspect_err(|error| tracing::debug!(target: "neblo", %error, "work on the disk has failed"))
 }

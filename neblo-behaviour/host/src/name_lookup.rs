@@ -54,12 +54,18 @@ impl ResolvedNames {
 /// Queries are not tied to the node's interface. When that goes, its connections end and are dialled again, before the snapshot changes.
 pub(crate) async fn look_up_names(clock: &Clock, network: &Network, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
     if is_silenced_now(network).await {
+        tracing::debug!(target: "neblo", "looks up no name, because the node's VPN or interface is down");
         return Vec::new();
     }
     // Only `/dnsaddr` needs the resolver. Host names work without it.
     let has_lists = addresses.iter().any(|address| matches!(address.iter().next(), Some(Protocol::Dnsaddr(_))));
-    let resolver = has_lists.then(|| TokioResolver::builder_tokio().and_then(|builder| builder.build()).ok()).flatten();
+    let resolver = if has_lists { create_resolver() } else { None };
     join_all(addresses.iter().map(|address| look_up_all(clock, address, resolver.as_ref()))).await.concat()
+}
+
+fn create_resolver() -> Option<TokioResolver> {
+    let resolver = TokioResolver::builder_tokio().and_then(|builder| builder.build());
+    resolver.inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read the system's name servers")).ok()
 }
 
 /// Looks up an address, and the names that it leads to.
@@ -82,6 +88,9 @@ async fn look_up_all(clock: &Clock, address: &Multiaddr, resolver: Option<&Tokio
             }
         }
     }
+    if !lookups.is_empty() {
+        tracing::debug!(target: "neblo", %address, "the lookup of a name has timed out");
+    }
     found
 }
 
@@ -90,7 +99,13 @@ async fn look_up_once(clock: &Clock, address: Multiaddr, resolver: Option<&Tokio
     let (Some(Protocol::Dnsaddr(name)), Some(resolver)) = (address.iter().next(), resolver) else {
         return look_up_host(clock, &address).await;
     };
-    let Ok(answer) = resolver.txt_lookup(format!("_dnsaddr.{name}")).await else { return Vec::new() };
+    let answer = match resolver.txt_lookup(format!("_dnsaddr.{name}")).await {
+        Ok(answer) => answer,
+        Err(error) => {
+            tracing::debug!(target: "neblo", %name, %error, "the lookup of a list of addresses has failed");
+            return Vec::new();
+        }
+    };
     let records = answer.answers().iter().filter_map(|record| match &record.data {
         RData::TXT(text) => Some(text.to_string()),
         _ => None,
@@ -117,7 +132,9 @@ async fn look_up_host(clock: &Clock, address: &Multiaddr) -> Vec<Multiaddr> {
     let mut found = ask_system(clock, name.into_owned()).await;
     // Behind NAT64, a system may return only the translated addresses.
     if !serves_version(address, false) || found.iter().any(IpAddr::is_ipv4) {
-        found.retain(|host| serves_version(address, host.is_ipv6()));
+        for host in found.extract_if(.., |host| !serves_version(address, host.is_ipv6())) {
+            tracing::debug!(target: "neblo", %address, %host, "an address of a name has the other IP version");
+        }
     }
     found.into_iter().filter_map(|host| address.replace(0, |_| Some(host.into()))).collect()
 }

@@ -32,7 +32,14 @@ impl PostFiles {
                 && !name.ends_with(".new")
                 && entry.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_RECORD)
         };
-        entries.filter(is_record).filter_map(|entry| fs::read(entry.path()).ok()).collect()
+        entries
+            .filter(is_record)
+            .filter_map(|entry| {
+                fs::read(entry.path())
+                    .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read a saved post"))
+                    .ok()
+            })
+            .collect()
     }
 
     /// Does the work of [`Storage::save_posts`](crate::Storage::save_posts).

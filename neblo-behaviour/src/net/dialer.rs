@@ -176,8 +176,11 @@ impl Dialer {
                 Ok((_, false, _)) | Err(Failure::Closed) => break,
                 Ok((mut stream, true, found)) => {
                     *hit = found;
-                    if self.greet(&mut stream, Some(token)).await.is_ok() {
-                        return Some(stream);
+                    match self.greet(&mut stream, Some(token)).await {
+                        Ok(()) => return Some(stream),
+                        Err(error) => {
+                            tracing::debug!(target: "neblo", %error, "a new stream of a connection has broken")
+                        }
                     }
                 }
                 Err(failure) => tracing::debug!(target: "neblo", %failure, "a connection waits for another stream"),

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::task::{Context, Poll, Waker};
 
+use tokio::sync::watch;
+
 use crate::address::OverlayAddr;
 use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
 
@@ -43,11 +45,13 @@ pub(crate) struct CatalogueCopy {
     pub(crate) is_followed: bool,
     pub(crate) state: CatalogueState,
     /// Whether the leader has named these rows over the present link. Otherwise, later ones may be missing.
-    pub(crate) is_caught_up: bool,
+    is_caught_up: bool,
     pub(crate) rows: BTreeMap<RowId, ShelfRow>,
     /// Counts changes of the rows.
     pub(crate) version: u64,
     listeners: BTreeMap<u64, Listener>,
+    /// Wakes the searches that wait for a row.
+    pub(crate) changes: watch::Sender<()>,
     is_closed: bool,
 }
 
@@ -84,6 +88,11 @@ impl CatalogueCopy {
         self.wake();
     }
 
+    pub(crate) fn set_caught_up(&mut self, is_caught_up: bool) {
+        self.is_caught_up = is_caught_up;
+        self.changes.send_replace(());
+    }
+
     /// Ends all listeners, also future ones.
     pub(crate) fn close(&mut self) {
         self.is_closed = true;
@@ -91,6 +100,7 @@ impl CatalogueCopy {
     }
 
     fn wake(&mut self) {
+        self.changes.send_replace(());
         self.listeners.values_mut().filter_map(|listener| listener.waker.take()).for_each(Waker::wake);
     }
 

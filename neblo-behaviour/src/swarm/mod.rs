@@ -69,7 +69,7 @@ pub use clock::Clock;
 pub use event::{Event, LookupEvent};
 pub use handle::{
     Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
-    Messages, Offer, Race, Requests, ResponseHandle, Service, State, States,
+    Messages, Offer, Race, Requests, ResponseHandle, Service, Snapshot, State, States, Watcher,
 };
 #[cfg(feature = "metrics")]
 pub use metrics::Metrics;

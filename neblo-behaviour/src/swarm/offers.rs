@@ -106,12 +106,18 @@ pub(super) struct Offers {
     timer: Option<(Instant, Sleep)>,
     /// Commands that the behaviour has not taken yet.
     commands: Vec<Command<PeerId>>,
+    answers: u64,
     is_closed: bool,
 }
 
 impl Offers {
     pub(super) fn new(clock: Clock) -> Self {
         Self { clock, ..Self::default() }
+    }
+
+    /// Counts the answers that may have changed the state of an offer.
+    pub(super) fn count_answers(&self) -> u64 {
+        self.answers
     }
 
     /// Adds an offer. Several offers of one publication share one entry. It accepts weak anonymity if one of them has. The first decides whether it hides at all.
@@ -221,6 +227,7 @@ impl Offers {
         if let Some(at) = wanted_offer.retry_at.take() {
             self.retries.remove(&(at, id));
         }
+        self.answers += 1;
         match answer {
             Answer::Failed(failure) if wanted_offer.announcement.is_some() => {
                 let pause = if failure == Failure::Refused { PAUSE_IF_REFUSED } else { PAUSE };
@@ -244,6 +251,7 @@ impl Offers {
         if let Some(wanted_offer) =
             self.wanted_offers.get_mut(&id).filter(|wanted_offer| wanted_offer.announcement.is_none())
         {
+            self.answers += 1;
             wanted_offer.set_state(OfferState::Held);
         }
     }

@@ -10,7 +10,6 @@ use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use tokio::sync::watch;
 
 use crate::address::OverlayAddr;
 use crate::budget::MemoryBudget;
@@ -82,8 +81,6 @@ pub(crate) struct Shared {
     /// The ports of the module `net`. Each lives as long as its listener or one of its connections.
     pub(crate) ports: Mutex<BTreeMap<PublicationId, Weak<dyn Any + Send + Sync>>>,
     pub(crate) connections: OpenConnections,
-    /// Notifies when the node's [state](crate::State) may have changed. It holds the time at which the machine last woke.
-    pub(crate) state_changes: watch::Sender<Option<Instant>>,
     /// When the node's time was 0.
     start: Instant,
     /// Makes the random choices of handles.
@@ -125,7 +122,6 @@ impl Shared {
             budget: config.budget.clone().unwrap_or_default(),
             ports: Mutex::default(),
             connections: OpenConnections::default(),
-            state_changes: watch::Sender::default(),
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
@@ -160,10 +156,6 @@ impl Shared {
         self.waker.wake();
     }
 
-    pub(crate) fn notify_state_readers(&self) {
-        self.state_changes.send_modify(|_| {});
-    }
-
     /// Lets the behaviour run a task. If it has ended, the task is dropped.
     pub(crate) fn spawn(&self, task: BoxFuture<'static, ()>) {
         // Dropping a task may leave a note, so that happens outside the lock.
@@ -183,7 +175,6 @@ impl Shared {
         self.catalogue.lock().close();
         self.posts.lock().close();
         self.unsaved_posts.lock().close();
-        self.notify_state_readers();
     }
 }
 

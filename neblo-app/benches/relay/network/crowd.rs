@@ -25,6 +25,12 @@ const STREAM_OVERHEAD: f64 = 1.042;
 const PAUSE: Duration = Duration::from_secs(4);
 const CASES: [&str; 6] =
     ["one", "all", "one, with a keeper", "all, with a keeper", "all, with Syncthing", "all, after the accident"];
+const USES: [&str; 4] = [
+    "the album",
+    "padding, proofs and bytes that are fetched twice",
+    "headers, acknowledgements, lost packets and cover",
+    "nothing",
+];
 /// The upload of a line in a bad start, in Mbit/s.
 const BAD_UPLOAD: f64 = 1.0;
 /// Members with such a line. The draw of relays may spare a single one.
@@ -84,6 +90,8 @@ struct Outcome {
     crossings: f64,
     /// The share of the busiest line's time that has carried the album's own bytes. It is 0 for Syncthing.
     efficiency: f64,
+    /// The seconds of the busiest line for each of the [`USES`], if its member only relays.
+    profile: Option<[f64; USES.len()]>,
 }
 
 pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
@@ -101,6 +109,14 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
         print(&format!("{name}, albums uploaded"), &|circle| Some(circle[case]?.albums));
         print(&format!("{name}, crossings"), &|circle| Some(circle[case]?.crossings).filter(|_| case != 4));
         print(&format!("{name}, efficiency"), &|circle| Some(circle[case]?.efficiency).filter(|_| case != 4));
+        let profiles: Vec<_> = circles.iter().filter_map(|circle| circle[case]?.profile).collect();
+        for (column, purpose) in USES.iter().enumerate().filter(|_| !profiles.is_empty()) {
+            let mean = profiles.iter().map(|profile| profile[column]).sum::<f64>() / profiles.len() as f64;
+            println!(
+                "{name}, seconds of the busiest relay for {purpose}: mean {mean:.1} in {} circles",
+                profiles.len()
+            );
+        }
     }
     for (case, base) in [(2, 0), (3, 1), (3, 4), (5, 3), (5, 4)] {
         print(&format!("({}) / ({})", CASES[case], CASES[base]), &|circle| {
@@ -156,7 +172,8 @@ async fn measure_circle(options: &Options, number: u16) -> anyhow::Result<[Optio
     tokio::time::sleep(PAUSE).await;
     let names = write_album(&peers[0].folder, options.photos, PHOTO_LEN)?;
     let (seconds, albums) = measure(options, &circle.hosts, &label(4), Syncthing::spread(&peers, &names)).await?;
-    outcomes[4] = Some(Outcome { seconds, albums: albums.iter().sum(), crossings: 0.0, efficiency: 0.0 });
+    outcomes[4] =
+        Some(Outcome { seconds, albums: albums.iter().sum(), crossings: 0.0, efficiency: 0.0, profile: None });
     for peer in &peers[1..] {
         names.iter().try_for_each(|name| check_file(&peers[0].folder.join(name), &peer.folder.join(name)))?;
     }
@@ -217,12 +234,9 @@ async fn share_album(
     let busiest = (0..albums.len()).max_by(compare).unwrap_or_default();
     // A line carries each stream's album once. Anything beyond whole albums is padding, or was sent again.
     let copies = (albums[busiest] / overhead / STREAM_OVERHEAD + 0.25).floor();
-    Ok(Outcome {
-        seconds,
-        albums: albums.iter().sum(),
-        crossings,
-        efficiency: count_seconds(busiest, copies) / seconds,
-    })
+    let [own, streams, sent] = [copies, relayed[busiest], albums[busiest]].map(|albums| count_seconds(busiest, albums));
+    let profile = if busiest > PUBLISHER { Some([own, streams - own, sent - streams, seconds - sent]) } else { None };
+    Ok(Outcome { profile, seconds, albums: albums.iter().sum(), crossings, efficiency: own / seconds })
 }
 
 /// Times a case, and prints which line has limited it. Returns the seconds, and the albums that each line has uploaded.

@@ -107,6 +107,18 @@ impl Node {
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 
+    /// Lets the node fetch a link by itself, as after a command in a terminal. `route` is that of `get` or of `get --follow`.
+    #[cfg(target_os = "linux")]
+    pub(super) async fn fetch_unattended(&self, route: &str, link: &str, output: &Path) -> anyhow::Result<()> {
+        let request = serde_json::json!({ "target": link, "output": output, "waits": true, "timeout_ms": 5_000 });
+        let mut events = self.client.lines::<serde_json::Value>(route, &request).await?;
+        // A download without a publisher has failed once by then, and waits.
+        let _goes_on =
+            tokio::time::timeout(Duration::from_secs(10), async { while let Ok(Some(_)) = events.next().await {} })
+                .await;
+        Ok(())
+    }
+
     /// Returns the process id.
     pub(super) fn id(&self) -> anyhow::Result<u32> {
         self.child.id().context("a node has ended")

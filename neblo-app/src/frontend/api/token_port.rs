@@ -57,7 +57,10 @@ pub(super) async fn serve_tokens(service: Service) -> Infallible {
             Ok((socket, client)) => {
                 drop(connections.spawn(serve_connection(socket, client, service.clone(), router.clone())))
             }
-            Err(_) => clock.sleep(RETRY_PAUSE).await,
+            Err(error) => {
+                tracing::debug!(target: "neblo", %error, "cannot accept a program");
+                clock.sleep(RETRY_PAUSE).await;
+            }
         }
     }
 }

@@ -15,7 +15,8 @@ use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, 
 
 use super::data_dir::{DataDirs, check_settings, claim, find_default_network, is_running, probe_node, read_network};
 use super::{
-    Env, background, crash::cancel_restart, last_start::read_reach_args, service_run::UNDER_LAUNCHD, stop::stop_node, supervisor::LOG_FILE,
+    Env, background, crash::cancel_restart, last_start::read_reach_args, service_run::UNDER_LAUNCHD, stop::stop_node,
+    supervisor::LOG_FILE,
 };
 use crate::{
     config::{Config, Overrides, Settings},

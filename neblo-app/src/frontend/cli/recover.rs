@@ -6,7 +6,9 @@ use clap::Args;
 use neblo_host::{RecoveryText, code::CodeError};
 
 use super::{
-    Env, accepting::accept, background,
+    Env,
+    accepting::accept,
+    background,
     data_dir::{claim, probe_node},
     input::read_input,
     join::{check_network_option, report_entry, stop_newcomer, write_node_args},

@@ -83,8 +83,11 @@ fn record_crash(data_dir: &Path, last: Marker) -> Result<CrashCounter, Problem> 
     let Marker { pid, mut crashes, .. } = last;
     let time = read_unix_time();
     let may_restart = crashes.add(time).is_some();
-    let log =
-        if is_service() { format!("in `journalctl _PID={pid}`") } else { data_dir.join(LOG_FILE).display().to_string() };
+    let log = if is_service() {
+        format!("in `journalctl _PID={pid}`")
+    } else {
+        data_dir.join(LOG_FILE).display().to_string()
+    };
     let cause = "the service did not end in order".to_owned();
     let crash = Crash { pid, time, cause, is_killed: false, count: crashes.count(), restart_at: None, log };
     if let Err(error) = crash.save(data_dir) {

@@ -18,6 +18,8 @@ use crate::{
     problem::{Code, Problem},
 };
 
+/// Shortest time between two reads of the status.
+const LEAST_PAUSE: Duration = Duration::from_secs(1);
 /// Seconds without paths before the node says so. Most paths are rebuilt sooner.
 const REPORT_LOSS_AFTER: u64 = 5;
 /// Seconds before the node explains that other nodes are missing.
@@ -40,15 +42,23 @@ fn explain_few_people(people: usize) -> Problem {
 
 /// Reports changes until the node stops.
 pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<DataDir>, out: Output) {
-    let (mut was_ready, mut has_explained, mut seconds) = (false, false, 0_u64);
+    let clock = data.clock();
+    let (mut was_ready, mut has_explained) = (false, false);
     let (mut had_twin, mut warned) = (false, Vec::new());
     let mut activity = net.host().watch_activity();
+    let Ok(mut watcher) = net.host().handle().watch().await else { return };
+    let mut unready_since = Some(clock.now());
+    let mut explain_at = unready_since;
+    let mut looked_at = clock.now();
     loop {
-        if seconds == 0 || seconds > EXPLAIN_PATHS_AFTER {
-            activity.pause(Duration::from_secs(1)).await;
-        } else {
-            data.clock().sleep(Duration::from_secs(1)).await;
+        let deadline = explain_at.take();
+        tokio::select! {
+            _ = activity.wait_for_change() => {}
+            _ = watcher.changed() => {}
+            () = clock.sleep_until(deadline.unwrap_or(looked_at)), if deadline.is_some() => {}
         }
+        clock.sleep_until(looked_at + LEAST_PAUSE).await;
+        looked_at = clock.now();
         let status = match service.report_status().await {
             Ok(status) => status,
             Err(problem) if problem.code == Code::NotRunning => return,
@@ -73,11 +83,14 @@ pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<
             if !was_ready || has_explained {
                 out.say(format_args!("ready: {}", describe_circle(&status)));
             }
-            (was_ready, has_explained, seconds) = (true, false, 0);
+            (was_ready, has_explained, unready_since) = (true, false, None);
             continue;
         }
-        seconds = seconds.saturating_add(1);
-        if !has_explained && choose_delay(was_ready, &status).is_some_and(|delay| seconds > delay) {
+        let since = *unready_since.get_or_insert(looked_at);
+        if !has_explained {
+            explain_at = choose_delay(was_ready, &status).map(|seconds| since + Duration::from_secs(seconds));
+        }
+        if explain_at.take_if(|time| *time <= looked_at).is_some() {
             let state = if was_ready { "no longer ready" } else { "not ready" };
             out.say(format_args!("{state}: {}", explain_wait(&status)));
             has_explained = true;

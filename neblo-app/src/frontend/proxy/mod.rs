@@ -109,7 +109,10 @@ impl Proxy {
                 never = &mut reporting => return never,
                 accepted = proxy.listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
                     Ok((socket, client)) => drop(connections.spawn(proxy.clone().serve_connection(socket, client))),
-                    Err(_) => sleep(ACCEPT_PAUSE).await,
+                    Err(error) => {
+                        tracing::debug!(target: "neblo", %error, "the proxy cannot accept a connection");
+                        sleep(ACCEPT_PAUSE).await;
+                    }
                 },
                 Some(_ended) = connections.join_next() => {}
                 _ = idle_checks.tick() => proxy.gate.services.iter().for_each(Upstream::release_if_idle),

@@ -98,6 +98,15 @@ impl HomeCatalogue {
         self.progress.subscribe()
     }
 
+    /// Waits until a search may find something else. A whole catalogue tells that. Otherwise, leaders are asked again after `pause`.
+    pub(in crate::node) async fn wait_for_news(&self, changes: &mut watch::Receiver<Progress>, pause: Duration) {
+        if self.state() == CatalogueState::Whole {
+            let _has_stopped = changes.changed().await;
+        } else {
+            self.clock.sleep(pause).await;
+        }
+    }
+
     /// Applies changes. Returns the revocations that are new.
     async fn apply(
         &self,
@@ -172,7 +181,10 @@ fn update_copies(listing: &mut Listing, leases: &Leases, id: LeaseId) {
 impl Context {
     /// Starts the library's catalogue with the saved one. A missing or damaged file only makes the node load more.
     pub(in crate::node) async fn open_catalogue(&self) -> Catalogue {
-        let saved = tokio::fs::read(self.data.path().join(FILE)).await.unwrap_or_default();
+        let saved = tokio::fs::read(self.data.path().join(FILE)).await;
+        let saved = saved
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "no saved catalogue"))
+            .unwrap_or_default();
         self.handle().resume_catalogue(&saved)
     }
 

@@ -6,19 +6,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::protocol::client::AnonymitySet;
+use neblo_behaviour::{State, protocol::client::AnonymitySet};
 
 use super::{Context, session::Session};
 use crate::{formats::units::describe_moment, storage::store::Store};
 
 /// They wait for the node to join, but no longer than this.
 const JOINS_WITHIN: Duration = Duration::from_secs(10);
-/// Interval at which a node looks at the member list, and at the times of waiting rows.
-const MEMBER_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A session ends after this time alone or asleep. A change of leader hides all members for a shorter time.
+/// A session ends after this time alone, and with each sleep. A change of leader hides all members for a shorter time.
 const AWAY_AFTER: Duration = Duration::from_secs(20);
-/// Time in which a node that has slept finds out that its member list is stale.
-const WAKE_UP_ALLOWANCE: Duration = Duration::from_secs(4);
+/// Interval at which a node without news looks at the calendar.
+const DATE_CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Days for which a leader lists a row at least after its publisher has left.
 const ROWS_OUTLAST_DAYS: u32 = 7;
 /// After this time away, a leader has probably dropped the rows. It does so after 7 to 14 days.
@@ -71,6 +69,7 @@ impl Context {
         if let Err(failure) = handle.ready().await {
             tracing::debug!(target: "neblo", %failure, "not ready yet");
         }
+        // This delay protects anonymity.
         let longest = Duration::from_secs(self.config().paths.return_within);
         self.clock().sleep(rand::random_range(Duration::ZERO..=longest)).await;
     }
@@ -125,11 +124,20 @@ impl Context {
             return;
         }
         let _is_stopping = self.attendance.subscribe().wait_for(|now| now.session().is_some()).await.is_err();
-        if !self.list_row_keys().await.contains(&key) {
-            let choose_time =
-                || self.attendance.borrow().choose_time(&key, true, allow_weak || self.allows_weak() == Some(true));
-            while choose_time().is_none_or(|time| time > self.clock().now()) {
-                self.clock().sleep(MEMBER_POLL_INTERVAL).await;
+        if self.list_row_keys().await.contains(&key) {
+            return;
+        }
+        let mut attendance = self.attendance.subscribe();
+        let mut consent = self.allows_weak.subscribe();
+        loop {
+            let is_trusting = allow_weak || self.allows_weak() == Some(true);
+            let time = attendance.borrow_and_update().choose_time(&key, true, is_trusting);
+            tokio::select! {
+                biased;
+                // This delay protects anonymity.
+                () = self.clock().sleep_until(time.unwrap_or(self.clock().now())), if time.is_some() => return,
+                _ = attendance.changed() => {}
+                _ = consent.changed() => {}
             }
         }
     }
@@ -140,53 +148,68 @@ impl Context {
         if !self.is_in_circle() {
             return;
         }
-        let saved = self.store().run(|store| store.setting(LAST_SESSION_DAY)).await;
-        // A day that cannot be read counts as long ago, which makes rows wait longer.
-        let mut last_day: Option<u32> = saved.map_or(Some(0), |saved| saved.map(|day| day.parse().unwrap_or(0)));
-        // Only the wall clock runs while the computer sleeps.
-        let (mut polled_at, mut met_at) = (clock.system_time(), clock.system_time());
-        let mut activity = self.net.host().watch_activity();
+        let mut last_day = self.read_last_session_day().await;
+        let mut watcher = self.watcher.clone();
+        let mut was_with_others = false;
+        // It includes the sleeps, during which the clock of the timers stands still.
+        let mut alone_for = Duration::ZERO;
+        let (mut looked_at, mut time_asleep) = (clock.now(), Duration::ZERO);
         loop {
-            let has_slept = clock.system_time().duration_since(polled_at).is_ok_and(|pause| pause > AWAY_AFTER);
-            let details = if has_slept { None } else { self.handle().details().await.ok() };
-            let members: BTreeSet<_> = details.unwrap_or_default().members.into_iter().collect();
-            polled_at = clock.system_time();
-            let before = self.attendance.borrow().clone();
-            // A latecomer keeps its copies, because a member may still vouch for it.
-            let now = if self.net.host().describe_circle().await.is_ok_and(|it| it.is_removed && !it.is_latecomer) {
+            let snapshot = watcher.get();
+            let slept = snapshot.time_asleep.saturating_sub(std::mem::replace(&mut time_asleep, snapshot.time_asleep));
+            let awake = clock.now().saturating_duration_since(std::mem::replace(&mut looked_at, clock.now()));
+            alone_for = slept.saturating_add(if was_with_others { Duration::ZERO } else { alone_for + awake });
+            was_with_others = snapshot.members.len() > 1;
+            let session = self.attendance.borrow().session().filter(|_| slept.is_zero()).cloned();
+            let now = if self.is_removed(snapshot.state).await {
                 Attendance::Removed
-            } else if members.len() > 1 {
-                met_at = polled_at;
-                let today = self.today();
-                let was_here_lately = last_day.is_none_or(|day| today < day.saturating_add(ROWS_OUTLAST_DAYS));
-                if last_day.replace(today) != Some(today) {
-                    let save = move |store: &Store| store.set_setting(LAST_SESSION_DAY, &today.to_string());
-                    let _is_full = self.store().run(save).await;
-                }
-                let begin = || Session::begin(rand::random(), clock.now(), was_here_lately);
-                let mut session = before.session().cloned().unwrap_or_else(begin);
-                session.update_members(members, clock.now());
+            } else if was_with_others {
+                let was_here_lately = last_day.is_none_or(|day| self.today() < day.saturating_add(ROWS_OUTLAST_DAYS));
+                let mut session = session.unwrap_or_else(|| Session::begin(rand::random(), looked_at, was_here_lately));
+                session.update_members(snapshot.members.iter().map(|member| member.to_bytes()).collect(), looked_at);
                 Attendance::Here(session)
+            } else if alone_for >= ROWS_LOST_AFTER {
+                Attendance::LongAway
             } else {
-                match clock.system_time().duration_since(met_at).unwrap_or_default() {
-                    away if away > ROWS_LOST_AFTER => Attendance::LongAway,
-                    away if away > AWAY_AFTER => Attendance::Away,
-                    _ => before.session().cloned().map_or(before.clone(), |it| Attendance::Here(it.without_members())),
-                }
+                let session = session.filter(|_| alone_for < AWAY_AFTER);
+                session.map_or(Attendance::Away, |session| Attendance::Here(session.without_members()))
             };
-            if now != before {
-                self.attendance.send_replace(now);
+            let is_here = now.session().is_some();
+            self.attendance.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
+            let today = self.today();
+            if is_here && was_with_others && last_day.replace(today) != Some(today) {
+                let save = move |store: &Store| store.set_setting(LAST_SESSION_DAY, &today.to_string());
+                if let Err(error) = self.store().run(save).await {
+                    tracing::debug!(target: "neblo", %error, "cannot save the day of the last session");
+                }
             }
-            if has_slept {
-                clock.sleep(WAKE_UP_ALLOWANCE).await;
-                continue;
+            let is_session_ending = is_here && !was_with_others;
+            let patience = if is_session_ending { AWAY_AFTER.saturating_sub(alone_for) } else { DATE_CHECK_INTERVAL };
+            if let Ok(Err(_)) = clock.timeout(patience, watcher.changed()).await {
+                return;
             }
-            // The member list has not changed during a rest.
-            let rested = activity.pause(MEMBER_POLL_INTERVAL).await;
-            if met_at == polled_at {
-                met_at += rested;
+        }
+    }
+
+    /// A day that cannot be read counts as long ago, which makes rows wait longer.
+    async fn read_last_session_day(&self) -> Option<u32> {
+        match self.store().run(|store| store.setting(LAST_SESSION_DAY)).await {
+            Ok(saved) => saved.map(|day| day.parse().unwrap_or(0)),
+            Err(error) => {
+                tracing::debug!(target: "neblo", %error, "cannot read the day of the last session");
+                Some(0)
             }
-            polled_at += rested;
+        }
+    }
+
+    /// A latecomer keeps its copies, because a member may still vouch for it.
+    async fn is_removed(&self, state: State) -> bool {
+        match state {
+            State::Removed => true,
+            State::CodeRefused => {
+                self.net.host().describe_circle().await.is_ok_and(|circle| circle.is_removed && !circle.is_latecomer)
+            }
+            _ => false,
         }
     }
 }

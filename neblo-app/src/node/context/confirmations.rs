@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures::StreamExt;
 use neblo_behaviour::Failure;
 
 use super::Context;
@@ -16,8 +17,6 @@ use crate::{
 const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
 /// Longest wait of a command, even with progress.
 const LONGEST_WAIT: Duration = Duration::from_secs(45);
-/// Interval at which it looks. No event tells that a leader holds an offer.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Number of names at which those of confirmed revocations are dropped.
 const MAX_NAMES: usize = 1_024;
 
@@ -93,7 +92,8 @@ impl Context {
         let clock = self.clock();
         let began = clock.now();
         let (mut fewest, mut since) = (usize::MAX, began);
-        while clock.elapsed(since) < PROGRESS_WITHIN && clock.elapsed(began) < LONGEST_WAIT {
+        let mut progress = self.watch_revocations();
+        loop {
             let mut moving = self.list_delays();
             moving.retain(|(_, delay)| matches!(delay, Delay::UnderWay | Delay::Failed(_)));
             if !moving.iter().any(|(key, _)| is_meant(*key)) {
@@ -102,7 +102,10 @@ impl Context {
             if moving.len() < fewest {
                 (fewest, since) = (moving.len(), clock.now());
             }
-            clock.sleep(LOOK_EVERY).await;
+            let deadline = (since + PROGRESS_WITHIN).min(began + LONGEST_WAIT);
+            if clock.now() >= deadline || clock.timeout_at(deadline, progress.next()).await.is_err() {
+                return;
+            }
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use libp2p::PeerId;
 use neblo_behaviour::Failure;
@@ -19,8 +18,6 @@ use crate::{
     storage::content::Root,
 };
 
-/// Interval at which a node looks for keepers in the member list.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Tries to open a stream to a keeper that is here. Each has half as much time again as the last, for slow lines and busy computers.
 const MAX_CONNECT_TRIES: usize = 4;
 
@@ -35,13 +32,13 @@ impl Context {
     /// Follows the keepers until the node stops.
     pub(in crate::node) async fn keep_watching_keepers(self: Arc<Self>) {
         let mut changes = self.catalogue.watch();
-        let mut activity = self.net.host().watch_activity();
+        let mut watcher = self.watcher.clone();
         loop {
             let listed: BTreeSet<_> = self.catalogue.leases.read().keepers().map(|(keeper, _)| *keeper).collect();
             let mut present = listed.clone();
             if self.is_in_circle() && !listed.is_empty() {
-                let members = self.handle().details().await.unwrap_or_default().members;
-                present.retain(|keeper| members.contains(&keeper.to_bytes()));
+                let members = watcher.get().members;
+                present.retain(|keeper| members.contains(keeper));
             }
             if listed != self.keepers.borrow().listed {
                 let others = listed.iter().copied().filter(|keeper| *keeper != self.net.peer_id());
@@ -52,7 +49,7 @@ impl Context {
             tokio::select! {
                 biased;
                 changed = changes.changed() => if changed.is_err() { return },
-                _ = activity.pause(LOOK_EVERY), if !is_idle => {}
+                changed = watcher.changed(), if !is_idle => if changed.is_err() { return },
             }
         }
     }

@@ -30,7 +30,10 @@ pub(super) mod versions;
 use std::path::Path;
 use std::sync::Arc;
 
-use neblo_behaviour::{protocol::interface, swarm::Handle};
+use neblo_behaviour::{
+    protocol::interface,
+    swarm::{Handle, Watcher},
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -54,9 +57,11 @@ pub(crate) struct Context {
     pub(super) net: Arc<Net>,
     pub(super) data: Arc<DataDir>,
     config: Settings,
+    /// The members, readiness and sleeps of the node. A task that waits for them takes a clone.
+    pub(super) watcher: Watcher,
     pub(super) disks: Disks,
     /// Whether the user agrees to share in a small circle.
-    allows_weak: watch::Sender<Option<bool>>,
+    pub(super) allows_weak: watch::Sender<Option<bool>>,
     /// Whether too few are online to hide this node. It counts so until the node is first ready.
     pub(super) has_too_few: watch::Sender<bool>,
     pub(super) catalogue: HomeCatalogue,
@@ -72,10 +77,12 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(super) fn new(net: Arc<Net>, data: Arc<DataDir>, config: Settings) -> Result<Self, NodeProblem> {
+    pub(super) async fn new(net: Arc<Net>, data: Arc<DataDir>, config: Settings) -> Result<Self, NodeProblem> {
+        let watcher = net.host().handle().watch().await.map_err(|failure| failure::explain("start", &failure))?;
         let disks = Disks::start(data.path(), data.clock())
             .map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
         Ok(Self {
+            watcher,
             disks,
             allows_weak: watch::Sender::new(config.paths.allow_weak),
             has_too_few: watch::Sender::new(true),
@@ -103,7 +110,8 @@ impl Context {
         path: &Path,
         work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
     ) -> Result<T, NodeProblem> {
-        self.disks.find(path).run(work).await?
+        let result = async { self.disks.find(path).run(work).await? }.await;
+        result.inspect_err(|error| tracing::debug!(target: "neblo", %error, ?path, "work on a drive has failed"))
     }
 
     pub(super) fn handle(&self) -> &Handle {

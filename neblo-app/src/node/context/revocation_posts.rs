@@ -108,6 +108,14 @@ fn decode(digits: &str) -> Option<RevocationRow> {
 }
 
 impl BatchRevocations {
+    pub(super) fn watch(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    pub(super) fn notify_watchers(&self) {
+        self.changes.send_replace(());
+    }
+
     fn list_waiting(&self) -> Vec<(String, Queued)> {
         let all = self.all.lock();
         all.iter()
@@ -368,7 +376,11 @@ impl Context {
         if queued.is_held || !is_only_holder().await {
             return false;
         }
-        queued.is_held = self.post_revocation(row, queued, Post::WithBatch).await.is_ok();
+        queued.is_held = self
+            .post_revocation(row, queued, Post::WithBatch)
+            .await
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot post a revocation for its batch"))
+            .is_ok();
         queued.is_held && is_only_holder().await
     }
 
@@ -383,7 +395,12 @@ impl Context {
         for keeper in untold {
             match self.open_deposit(keeper, queued.allow_weak).await {
                 Ok(mut stream) => {
-                    let is_told = send_deposit(&mut stream, self.clock(), &row).await.is_ok();
+                    let is_told = send_deposit(&mut stream, self.clock(), &row)
+                        .await
+                        .inspect_err(
+                            |error| tracing::debug!(target: "neblo", %error, "cannot tell a keeper of a revocation"),
+                        )
+                        .is_ok();
                     if is_told || self.post_to(keeper, &row, &mut queued).await {
                         told.insert(keeper.to_base58());
                     }

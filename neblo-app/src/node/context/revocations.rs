@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::stream::{BoxStream, StreamExt, select_all, unfold};
 use neblo_behaviour::swarm::{Announcement, Offer, OfferState};
 use rand::seq::IteratorRandom;
+use tokio::sync::watch;
 
 use super::Context;
 use crate::{
@@ -21,9 +23,10 @@ use crate::{
 const LISTED_FOR: Duration = Duration::from_secs(20);
 /// Longest pause before a member passes one on. It is random, so that usually one member does.
 const MOST_PAUSE: Duration = Duration::from_secs(1);
-/// Time that `unpublish` waits for a leader, and the interval at which it looks.
+/// Time that `unpublish` waits for a leader.
 const HELD_WITHIN: Duration = Duration::from_secs(8);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Time in which the revocations of one command gather.
+const GATHER_FOR: Duration = Duration::from_millis(20);
 /// Most revocations that a node announces at once. Those of others get half of that. The rest follow when keepers have obeyed these.
 const MAX_ANNOUNCED: usize = 2_048;
 /// Interval at which a node without work makes room for further revocations.
@@ -49,6 +52,10 @@ impl RevocationOffers {
         self.undelivered.retain(|id, _| !is_held(id));
         self.undelivered.keys().map(|(id, _)| *id).collect()
     }
+}
+
+fn stream_changes<T: Send + Sync + 'static>(receiver: watch::Receiver<T>) -> BoxStream<'static, ()> {
+    unfold(receiver, async |mut receiver| receiver.changed().await.ok().map(|()| ((), receiver))).boxed()
 }
 
 impl Context {
@@ -139,8 +146,25 @@ impl Context {
 
     /// Notes that a member has the revocation of a whole version. That makes those of single files needless.
     pub(super) fn mark_delivered(&self, delivered: RowId) {
-        let undelivered = &mut self.revocations.lock().undelivered;
-        undelivered.retain(|id, row| *id != delivered && (id.0 != delivered.0 || row.is_for_whole_version()));
+        self.revocations
+            .lock()
+            .undelivered
+            .retain(|id, row| *id != delivered && (id.0 != delivered.0 || row.is_for_whole_version()));
+        self.batch_revocations.notify_watchers();
+    }
+
+    /// Returns a stream that yields whenever a revocation may have got further, or has another reason to wait.
+    pub(super) fn watch_revocations(&self) -> BoxStream<'static, ()> {
+        let watcher =
+            unfold(self.watcher.clone(), async |mut watcher| watcher.changed().await.ok().map(|()| ((), watcher)));
+        let streams = [
+            watcher.boxed(),
+            stream_changes(self.batch_revocations.watch()),
+            stream_changes(self.keepers.subscribe()),
+            stream_changes(self.attendance.subscribe()),
+            stream_changes(self.has_too_few.subscribe()),
+        ];
+        select_all(streams).boxed()
     }
 
     /// Announces revocations until the node stops.
@@ -159,7 +183,8 @@ impl Context {
             let is_idle = self.revocations.lock().offers.is_empty();
             let _is_late = clock.timeout(if is_idle { CLEAN_EVERY } else { LISTED_FOR / 4 }, changes.changed()).await;
             let has_own = !self.revocations.lock().queued.is_empty();
-            clock.sleep(if has_own { LOOK_EVERY } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
+            // The random delay protects anonymity.
+            clock.sleep(if has_own { GATHER_FOR } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
         }
     }
 
@@ -168,13 +193,14 @@ impl Context {
     pub(in crate::node) async fn wait_until_revoked(&self) -> BTreeSet<LeaseId> {
         let clock = self.clock();
         let deadline = clock.now() + HELD_WITHIN;
+        let mut progress = self.watch_revocations();
         loop {
             let mut undelivered = self.revocations.lock().list_undelivered();
             undelivered.extend(self.list_unposted_revocations());
             if undelivered.is_empty() || clock.now() >= deadline {
                 return undelivered;
             }
-            clock.sleep(LOOK_EVERY).await;
+            let _is_late = clock.timeout_at(deadline, progress.next()).await;
         }
     }
 

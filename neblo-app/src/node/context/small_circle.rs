@@ -28,8 +28,6 @@ const LEAST_NODES: usize = 2;
 /// Time that a computer may take to come back after it has changed its network. In the tests with home routers, moved laptops need up to
 /// 15 s.
 const MOVES_WITHIN: Duration = Duration::from_secs(15);
-/// Interval between checks whether it is back.
-const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// Nodes on the ring that this one can see, itself included: nine at most.
 pub(in crate::node) fn count_nodes(status: &Status) -> usize {
@@ -99,6 +97,11 @@ impl Context {
         }
     }
 
+    /// Waits until enough people are here to hide this node, or its user has agreed to fewer.
+    pub(in crate::node) async fn wait_for_people(&self) {
+        let _has_stopped = self.watcher.clone().wait_for(|now| matches!(now.state, State::Ready { .. })).await;
+    }
+
     /// Returns how many nodes must be here before this one shares.
     pub(in crate::node) fn needed_nodes(&self, allow_weak: bool) -> usize {
         if allow_weak || self.allows_weak() == Some(true) { LEAST_NODES } else { AnonymitySet::LEAST }
@@ -117,6 +120,7 @@ impl Context {
         self.check_room().await?;
         let clock = self.clock();
         let began = clock.now();
+        let mut watcher = self.watcher.clone();
         loop {
             let status = self.protocol_status().await?;
             let nodes = count_nodes(&status);
@@ -125,13 +129,14 @@ impl Context {
                 return Ok(());
             }
             let computers = self.count_computers(&status).unwrap_or_default();
-            let has_just_left = computers.away.first().is_some_and(|seconds| *seconds < MOVES_WITHIN.as_secs());
-            if !has_just_left || clock.elapsed(began) >= MOVES_WITHIN {
+            let away_for = computers.away.first().map_or(MOVES_WITHIN, |seconds| Duration::from_secs(*seconds));
+            let patience = MOVES_WITHIN.saturating_sub(away_for.max(clock.elapsed(began)));
+            if patience.is_zero() {
                 let few = explain_few(&computers);
                 let message = format!("cannot {what}: {}", few.message);
                 return Err(self.find_cause(what, NodeProblem { message, ..few }));
             }
-            clock.sleep(CHECK_EVERY).await;
+            let _is_late = clock.timeout(patience, watcher.changed()).await;
         }
     }
 

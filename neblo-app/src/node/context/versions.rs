@@ -45,7 +45,12 @@ impl Context {
         if self.catalogue.state() != CatalogueState::Whole {
             return 0;
         }
-        self.find_signed_version(key, false).await.ok().flatten().map_or(0, |(version, _)| version.number)
+        let found = self.find_signed_version(key, false).await;
+        found
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot look for earlier versions"))
+            .ok()
+            .flatten()
+            .map_or(0, |(version, _)| version.number)
     }
 
     pub(in crate::node) async fn find_signed_version(

@@ -39,10 +39,8 @@ use crate::{
 const FIRST_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest time without data before a stream is replaced. The time doubles with each replaced stream.
 const LONGEST_IDLE_TIMEOUT: Duration = Duration::from_secs(16);
-/// Interval at which a resumed download checks whether a command waits for it.
-const POLL_EVERY: Duration = Duration::from_millis(200);
-/// Interval at which a resumed download checks for enough subgroup members.
-const WAIT_FOR_PEERS: Duration = Duration::from_secs(10);
+/// Shortest pause of a download that waits for enough people.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Time in which the system notices that a drive was pulled out.
 const NOTICE_WITHIN: Duration = Duration::from_secs(2);
 
@@ -131,7 +129,10 @@ impl Downloads {
                     tokio::select! {
                         () = cancel.cancelled() => return Err(cancelled()),
                         Ok(()) = allow_weak.changed() => {}
-                        () = clock.sleep(WAIT_FOR_PEERS) => {}
+                        () = async {
+                            clock.sleep(RETRY_PAUSE).await;
+                            self.node.wait_for_people().await;
+                        } => {}
                     }
                 }
                 Recovery::Fail => return Err(failed.problem),
@@ -141,8 +142,10 @@ impl Downloads {
 
     /// Waits until a command waits for this download.
     pub(super) async fn wait_for_command(&self, id: u64) {
-        while self.active.running().get(&id).is_none_or(|running| running.count_waiting() == 0) {
-            self.node.clock().sleep(POLL_EVERY).await;
+        let running = self.active.running().get(&id).cloned();
+        match running {
+            Some(running) => running.wait_until_awaited().await,
+            None => std::future::pending().await,
         }
     }
 

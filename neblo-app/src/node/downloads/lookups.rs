@@ -23,9 +23,10 @@ use crate::{
 
 /// Time to wait for leaders once a publisher was found. Lookups then repeat, and a dead leader must not delay each of them.
 pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
-/// Time for a publisher to announce a change or the version that follows it, and the interval of looking for that.
+/// Time for a publisher to announce a change or the version that follows it.
 pub(super) const NEW_VERSION_WAIT: Duration = Duration::from_secs(5);
-const NEW_VERSION_POLL: Duration = Duration::from_secs(1);
+/// Pause before leaders are asked for that again.
+const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 /// Hits that each leader sends.
 const LIMIT: u16 = 20;
 
@@ -90,10 +91,14 @@ impl Downloads {
     pub(super) async fn suggest_newer(&self, download: &DownloadRequest, is_sudden: bool) -> NextStep {
         let clock = self.node.clock();
         let (root, began) = (download.publication().root, clock.now());
+        let mut changes = self.node.catalogue.watch();
         loop {
             match self.check_for_change(root, download.allow_weak, false).await {
                 Err(NodeProblem { next: Some(step), .. }) => return step,
-                _ if is_sudden && clock.elapsed(began) < NEW_VERSION_WAIT => clock.sleep(NEW_VERSION_POLL).await,
+                _ if is_sudden && clock.elapsed(began) < NEW_VERSION_WAIT => {
+                    let news = self.node.catalogue.wait_for_news(&mut changes, LOOKUP_PAUSE);
+                    let _is_late = clock.timeout_at(began + NEW_VERSION_WAIT, news).await;
+                }
                 _ => return NextStep::Advice { text: "ask for a link to the new version, or try again later".into() },
             }
         }

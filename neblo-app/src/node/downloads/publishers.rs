@@ -256,6 +256,7 @@ impl Sources for Publishers {
         if has_moved(end) {
             return;
         }
+        tracing::debug!(target: "neblo", %end, "a stream of a download has ended");
         self.steering.record_end(end);
         self.has_failed = true;
         if matches!(end, StreamEnd::Refused(Status::SourceLost)) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -55,8 +55,17 @@ pub(super) struct Running {
     pub(super) cancel: CancellationToken,
     /// Whether it may continue with fewer than four subgroup members.
     allow_weak: watch::Sender<bool>,
-    /// Counts the commands that wait for the download. Each keeps a clone of this struct.
-    references: Arc<()>,
+    /// It has one receiver for each command that waits for the download.
+    commands: watch::Sender<()>,
+    /// Wakes the download when a command begins to wait.
+    arrivals: Arc<Notify>,
+}
+
+/// A command's place at a download. The command waits until it drops this.
+#[derive(Debug)]
+pub(super) struct Attachment {
+    pub(super) progress: watch::Receiver<DownloadProgress>,
+    _waiting: watch::Receiver<()>,
 }
 
 impl Running {
@@ -65,9 +74,24 @@ impl Running {
         progress.ended.is_none() && progress.transfer.output == output
     }
 
-    /// Number of commands that wait for it.
-    pub(super) fn count_waiting(&self) -> usize {
-        Arc::strong_count(&self.references).saturating_sub(1)
+    pub(super) fn is_awaited(&self) -> bool {
+        !self.commands.is_closed()
+    }
+
+    pub(super) async fn wait_until_awaited(&self) {
+        while !self.is_awaited() {
+            self.arrivals.notified().await;
+        }
+    }
+
+    pub(super) async fn wait_until_abandoned(&self) {
+        self.commands.closed().await;
+    }
+
+    fn attach(&self) -> Attachment {
+        let attachment = Attachment { progress: self.progress.clone(), _waiting: self.commands.subscribe() };
+        self.arrivals.notify_one();
+        attachment
     }
 }
 
@@ -130,17 +154,21 @@ impl Downloads {
     }
 
     /// Starts a download, or finds the running one. The caller keeps the result while it waits.
-    pub(super) async fn start_download(&self, download: DownloadRequest) -> Result<Running, NodeProblem> {
+    pub(super) async fn start_download(&self, download: DownloadRequest) -> Result<Attachment, NodeProblem> {
         let _one_at_a_time = self.active.destinations.lock(&download.destination).await;
         let link = &download.link;
         let output = download.destination.display().to_string();
         let root = hex::encode(link.root);
-        let mut same = self.active.running().values().find(|it| it.writes_to(&output)).cloned();
-        if let Some(mut stopped) = same.take_if(|it| it.cancel.is_cancelled() && !self.node.stopping.is_cancelled()) {
+        // It attaches under the lock, so that no other command stops the download meanwhile.
+        let attach = |running: &Running| (running.clone(), running.attach());
+        let mut same = self.active.running().values().find(|running| running.writes_to(&output)).map(attach);
+        if let Some((mut stopped, _)) =
+            same.take_if(|(running, _)| running.cancel.is_cancelled() && !self.node.stopping.is_cancelled())
+        {
             // Another command has just stopped it. This one then continues with its data.
             let _ended = stopped.progress.wait_for(|progress| progress.ended.is_some()).await;
         }
-        if let Some(same) = same {
+        if let Some((same, attachment)) = same {
             let Transfer { id, root: other, .. } = same.progress.borrow().transfer.clone();
             if other != root {
                 return Err(NodeProblem::usage(format!("download {id} writes other content to {output}"))
@@ -149,7 +177,7 @@ impl Downloads {
             if download.allow_weak && !same.allow_weak.send_replace(true) {
                 self.node.store().run(move |store| store.allow_weak_download(id.cast_signed())).await?;
             }
-            return Ok(same);
+            return Ok(attachment);
         }
         let mut earlier = self.node.store().run(|store| store.downloads()).await?;
         earlier.retain(|it| it.root == link.root && it.destination == download.destination);
@@ -188,7 +216,7 @@ impl Downloads {
             Ok(row)
         };
         let row = self.node.store().run(add).await;
-        Ok(self.spawn_download(row?, 0, size, overhead, download))
+        Ok(self.spawn_download(row?, 0, size, overhead, download).attach())
     }
 
     /// Runs a saved download in its own task. `done` bytes are known to be on disk. `size` is its total size, if known.
@@ -205,7 +233,13 @@ impl Downloads {
         let (sender, progress) = watch::channel(progress);
         let cancel = self.node.stopping.child_token();
         let (allow_weak, allowed) = watch::channel(download.allow_weak);
-        let running = Running { progress, cancel: cancel.clone(), allow_weak, references: Arc::default() };
+        let running = Running {
+            progress,
+            cancel: cancel.clone(),
+            allow_weak,
+            commands: watch::Sender::default(),
+            arrivals: Arc::default(),
+        };
         self.active.running().insert(to_id(row), running.clone());
         let downloads = self.clone();
         tasks::spawn(async move {
@@ -234,6 +268,9 @@ impl Downloads {
         cancel: &CancellationToken,
         progress: &watch::Sender<DownloadProgress>,
     ) {
+        if let Some(Err(problem)) = &ended {
+            tracing::debug!(target: "neblo", id = row, %problem, "a download has failed");
+        }
         let done = progress.borrow().transfer.done;
         // A download that failed before its start keeps the earlier progress.
         if done > 0 {
@@ -455,7 +492,13 @@ mod tests {
             downloads.set_total(10, 200, &part, &first).await.unwrap();
             // Those of a running download count too.
             let (cancel, (allow_weak, _)) = (CancellationToken::new(), watch::channel(false));
-            let running = Running { progress: seen, cancel, allow_weak, references: Arc::default() };
+            let running = Running {
+                progress: seen,
+                cancel,
+                allow_weak,
+                commands: watch::Sender::default(),
+                arrivals: Arc::default(),
+            };
             downloads.active.running().insert(1, running);
             let problem = downloads.set_total(10, 100, &part, &second).await.unwrap_err();
             assert!(problem.to_string().contains("limits.disk"), "{problem}");
@@ -470,9 +513,15 @@ mod tests {
             let downloads = &node.service.downloads;
             let (sender, progress) = watch::channel(progress_at(5, None));
             let (cancel, (allow_weak, _)) = (CancellationToken::new(), watch::channel(false));
-            let running = Running { progress, cancel: cancel.clone(), allow_weak, references: Arc::default() };
+            let running = Running {
+                progress,
+                cancel: cancel.clone(),
+                allow_weak,
+                commands: watch::Sender::default(),
+                arrivals: Arc::default(),
+            };
             downloads.active.running().insert(3, running.clone());
-            // This clone stands for another command.
+            let other_command = running.attach();
             assert_eq!(downloads.stop_transfer(3).await.unwrap().state, TransferState::Searching);
             assert!(!cancel.is_cancelled());
             let end = async {
@@ -480,7 +529,7 @@ mod tests {
                 sender.send_modify(|progress| progress.ended = Some(Err(NodeProblem::failed(STOPPED))));
             };
             // The node notices only after the request that the last command has disconnected.
-            let disconnect = async { drop(running) };
+            let disconnect = async { drop(other_command) };
             let stopping = async { futures::join!(downloads.stop_transfer(3), disconnect, end).0 };
             assert_eq!(net.clock().timeout(Duration::from_secs(20), stopping).await.unwrap().unwrap().done, 5);
         });

@@ -17,8 +17,6 @@ use crate::{
 
 /// Time for the node to notice that a command has disconnected.
 const DISCONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// Interval at which it checks that.
-const POLL_EVERY: Duration = Duration::from_millis(10);
 /// Time for a drive to say whether downloads are still there.
 const LOOK_WITHIN: Duration = Duration::from_secs(1);
 
@@ -91,19 +89,20 @@ impl Downloads {
         let mut progress = loop {
             // Locked, so that no other command joins the download before it is cancelled.
             let found = self.active.running().get(&id).map(|running| {
-                let is_awaited = running.count_waiting() > 0;
+                let is_awaited = running.is_awaited();
                 if !is_awaited {
                     running.cancel.cancel();
                 }
-                (running.progress.clone(), is_awaited)
+                (running.clone(), is_awaited)
             });
             match found {
                 None => return self.find_transfer(id).await.map(|download| describe_download(&download)),
-                Some((progress, false)) => break progress,
-                Some((progress, true)) if clock.elapsed(since) > DISCONNECT_WITHIN => {
-                    return Ok(progress.borrow().transfer.clone());
+                Some((running, false)) => break running.progress,
+                Some((running, true)) => {
+                    if clock.timeout_at(since + DISCONNECT_WITHIN, running.wait_until_abandoned()).await.is_err() {
+                        return Ok(running.progress.borrow().transfer.clone());
+                    }
                 }
-                Some(_) => clock.sleep(POLL_EVERY).await,
             }
         };
         let ended = progress.wait_for(|progress| progress.ended.is_some()).await;

@@ -49,7 +49,12 @@ pub(super) struct BatchRounds {
 impl Keeper {
     pub(super) async fn take_deposit(self, mut stream: AnonymousStream) {
         let Ok(_permit) = self.shared.deposits.permits.try_acquire() else { return };
-        let Ok(row) = receive_deposit(&mut stream, self.node.clock()).await else { return };
+        let received = receive_deposit(&mut stream, self.node.clock()).await;
+        let Ok(row) =
+            received.inspect_err(|error| tracing::debug!(target: "neblo", %error, "a deposit has not arrived"))
+        else {
+            return;
+        };
         let copy = self.read_deposit(&row);
         let answer = match &copy {
             Some(copy) => {

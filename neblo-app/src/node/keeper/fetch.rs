@@ -130,6 +130,7 @@ impl Keeper {
         let is_listed = self.node.catalogue.leases.read().rows(id).any(|row| row.is_listed);
         let mut state = self.state();
         state.growing.insert(id, growth.clone());
+        self.shared.new_copies.send_replace(());
         if self.is_fast() && is_listed && (is_recent || is_new_version) {
             state.urgency.add(id, sequence, urgency);
         }

@@ -34,12 +34,11 @@ mod urgency;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use libp2p::identity::ed25519::Keypair;
-use neblo_behaviour::Clock;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::{copies::Copies, deposits::Deposits, growth::Growth, rows::OfferedCopies};
@@ -57,8 +56,8 @@ use crate::{
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 /// Time in which the members that are here tell a keeper what was revoked. They do so when they see its rows.
 const REVOCATIONS_ARRIVE_WITHIN: Duration = Duration::from_secs(6);
-/// Rounds come every three seconds, so a longer pause means that the computer has slept.
-const SLEPT_AFTER: Duration = Duration::from_secs(10);
+/// Time that a change of the folder may take before publishers take over.
+const FOLDER_CHANGE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The keeper of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -83,6 +82,8 @@ struct Shared {
     deposits: Deposits,
     /// Starts the next round early.
     wake: Notify,
+    /// Changes whenever the keeper may serve another copy.
+    new_copies: watch::Sender<()>,
     /// Apart from those to the user's own publications. Otherwise, somebody could fill these and see which others refuse.
     served_streams: ServedStreams,
 }
@@ -92,8 +93,8 @@ struct State {
     offered: OfferedCopies,
     /// False after a start, until members have had time to tell what was revoked meanwhile.
     may_serve: bool,
-    /// The time of the last round. It is on the wall clock, which also runs while the computer sleeps.
-    awake_at: Option<SystemTime>,
+    /// How long the computer had slept at the last round. After another sleep, the keeper may have missed revocations.
+    time_asleep: Duration,
     /// The copies that are being fetched. Deposits are not among them.
     growing: BTreeMap<LeaseId, Arc<Growth>>,
     urgency: urgency::Urgency,
@@ -109,17 +110,6 @@ struct State {
     waiting: usize,
 }
 
-impl State {
-    fn is_serving(&self, clock: &Clock) -> bool {
-        self.may_serve && !self.has_slept(clock)
-    }
-
-    /// Returns whether the computer has slept since the last round. It may have missed revocations then.
-    fn has_slept(&self, clock: &Clock) -> bool {
-        self.awake_at.is_some_and(|at| clock.system_time().duration_since(at).is_ok_and(|pause| pause > SLEPT_AFTER))
-    }
-}
-
 impl Keeper {
     pub(super) async fn open(node: Arc<Context>, uploads: Uploads, download: RateLimiter) -> Result<Self, NodeProblem> {
         let identity = node.data.identity()?.try_into_ed25519().unwrap_or_else(|_| Keypair::generate());
@@ -130,10 +120,26 @@ impl Keeper {
         let owner = Owner { network, peer, data_dir: data_dir.display().to_string() };
         let (store, leases) = (node.store().clone(), node.catalogue.leases.clone());
         let copies = Arc::new(run_blocking(move || Ok(Copies::open(store, data_dir, owner, leases)?)).await?);
-        let (state, changing, working, key_locks, deposits, wake, served_streams) = Default::default();
-        let shared =
-            Arc::new(Shared { identity, copies, state, changing, working, key_locks, deposits, wake, served_streams });
+        let (state, changing, working, key_locks, deposits, wake, new_copies, served_streams) = Default::default();
+        let shared = Arc::new(Shared {
+            identity,
+            copies,
+            state,
+            changing,
+            working,
+            key_locks,
+            deposits,
+            wake,
+            new_copies,
+            served_streams,
+        });
         Ok(Self { node, uploads, download, shared })
+    }
+
+    fn is_serving(&self) -> bool {
+        let time_asleep = self.node.watcher.get().time_asleep;
+        let state = self.state();
+        state.may_serve && state.time_asleep == time_asleep
     }
 
     pub(super) fn is_on(&self) -> bool {
@@ -208,7 +214,7 @@ impl Keeper {
             std::task::Poll::Pending => pausing.await,
         };
         let mut changing = std::pin::pin!(self.change_at(path, work));
-        let changed = match self.node.clock().timeout(SLEPT_AFTER / 2, &mut changing).await {
+        let changed = match self.node.clock().timeout(FOLDER_CHANGE_WITHIN, &mut changing).await {
             Ok(changed) => changed,
             Err(_) => {
                 // Rounds wait for it, and without them the keeper serves nobody. Publishers take over.

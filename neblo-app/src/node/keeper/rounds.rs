@@ -27,7 +27,9 @@ use crate::{
     },
 };
 
-/// Interval of rounds without a change. Pauses between them take four times as long as the last one, and at least `LEAST_PAUSE`.
+/// Interval of rounds without a change. Each asks the disk whether the folder is there.
+///
+/// Pauses between them take four times as long as the last one, and at least `LEAST_PAUSE`.
 const ROUND_EVERY: Duration = Duration::from_secs(3);
 /// Interval of rounds while there is nothing to keep or to withdraw. A change wakes the keeper sooner.
 const IDLE_ROUND_EVERY: Duration = Duration::from_secs(3_000);
@@ -70,7 +72,7 @@ struct Rounds {
     place: (Option<KeptFolder>, u64),
     /// When the keeper may try again to clear an earlier folder.
     clear_at: Option<Instant>,
-    members: BTreeSet<Vec<u8>>,
+    members: BTreeSet<libp2p::PeerId>,
     /// Since when other members are here.
     connected_at: Option<Instant>,
     batches: BatchRounds,
@@ -155,7 +157,7 @@ impl Keeper {
         self.follow_batches(&mut rounds.batches).await?;
         if self.is_on() {
             if is_loaded {
-                self.note_members(rounds).await;
+                self.note_members(rounds);
             }
             let (today, has_company) = (self.node.today(), rounds.connected_at.is_some());
             let settle = move |copies: &Copies| {
@@ -168,6 +170,7 @@ impl Keeper {
             self.plan_work(rounds);
             if is_loaded {
                 self.announce_copies(&folder).await?;
+                self.shared.new_copies.send_replace(());
             }
         }
         if is_loaded {
@@ -193,9 +196,10 @@ impl Keeper {
         }
     }
 
-    async fn note_members(&self, rounds: &mut Rounds) {
+    fn note_members(&self, rounds: &mut Rounds) {
         let clock = self.node.clock();
-        let members: BTreeSet<_> = self.node.handle().details().await.unwrap_or_default().members.into_iter().collect();
+        let snapshot = self.node.watcher.get();
+        let members = BTreeSet::from_iter(snapshot.members);
         if !members.is_subset(&rounds.members) {
             // A publisher announces its rows some seconds after it has joined.
             let soon = clock.now() + RETRY.first;
@@ -204,10 +208,9 @@ impl Keeper {
         }
         let is_empty = self.copies().ledger().copies.is_empty();
         let mut state = self.state();
-        if state.has_slept(clock) {
+        if std::mem::replace(&mut state.time_asleep, snapshot.time_asleep) != snapshot.time_asleep {
             (state.may_serve, rounds.connected_at) = (false, None);
         }
-        state.awake_at = Some(clock.system_time());
         rounds.connected_at = (members.len() > 1).then(|| rounds.connected_at.unwrap_or_else(|| clock.now()));
         rounds.members = members;
         match rounds.connected_at {

@@ -32,7 +32,7 @@ impl Keeper {
             return None;
         }
         let Some((id, ended)) = self.state().offered.find(&stream.publication, now) else { return Some(stream) };
-        let may_serve = self.state().is_serving(self.node.clock());
+        let may_serve = self.is_serving();
         let reader = self.copies().read(id, self.node.today()).filter(|_| may_serve);
         let served = reader.zip(ended).map(|(reader, ended)| ServedCopy::new(self.clone(), reader, ended));
         self.shared.served_streams.spawn(stream, now, |stream, activity| async move {
@@ -45,7 +45,13 @@ impl Keeper {
     }
 
     async fn serve_own_row(self, stream: IncomingStream, activity: Activity) {
-        let Ok((stream, early)) = stream.accept_early().await else { return };
+        let Ok((stream, early)) = stream
+            .accept_early()
+            .await
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a handshake with a keeper has failed"))
+        else {
+            return;
+        };
         match &early[..] {
             FOR_A_BATCH => self.take_deposit(stream).await,
             FOR_A_GROWING_COPY => self.serve_growing(stream, activity).await,
@@ -73,7 +79,13 @@ impl ServedCopy {
     }
 
     async fn serve(self, stream: IncomingStream, activity: Activity) {
-        let Ok((mut stream, mut early)) = stream.accept_early().await else { return };
+        let Ok((mut stream, mut early)) = stream
+            .accept_early()
+            .await
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a handshake with a keeper has failed"))
+        else {
+            return;
+        };
         let (keeper, id) = (self.keeper.clone(), self.reader.copy.id());
         if early == WITH_A_LEASE {
             early.clear();

@@ -22,7 +22,6 @@ use crate::{
 
 /// Time in which a round takes on a new version, or lists a whole copy. A friend may see the publisher's row a moment before the keeper.
 const ROUND_WITHIN: Duration = Duration::from_millis(400);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Time for the publisher to answer the keeper.
 const STARTS_WITHIN: Duration = Duration::from_secs(4);
 /// A keeper whose user allows fewer bytes in a second is slower than a usual path, and leaves friends to the publisher.
@@ -36,7 +35,11 @@ impl Keeper {
 
     pub(super) async fn serve_growing(self, mut stream: AnonymousStream, activity: Activity) {
         let clock = self.node.clock();
-        let Ok(id) = receive_copy_request(&mut stream, clock).await else { return };
+        let Ok(id) = receive_copy_request(&mut stream, clock).await.inspect_err(
+            |error| tracing::debug!(target: "neblo", %error, "a request for a growing copy has not arrived"),
+        ) else {
+            return;
+        };
         let served = clock.timeout(STARTS_WITHIN, self.wait_for_copy(id)).await.ok().flatten();
         let lacking = served.as_ref().map(|served| served.growth.as_ref().map_or(0, |growth| growth.count_lacking()));
         if let (Ok(()), Some(served)) = (answer_copy_request(&mut stream, lacking).await, served) {
@@ -61,7 +64,8 @@ impl Keeper {
     async fn wait_for_copy(&self, id: LeaseId) -> Option<GrowingCopy> {
         let clock = self.node.clock();
         let began = clock.now();
-        while self.is_fast() && self.state().is_serving(clock) && clock.elapsed(began) < ROUND_WITHIN {
+        let mut new_copies = self.shared.new_copies.subscribe();
+        while self.is_fast() && self.is_serving() && clock.elapsed(began) < ROUND_WITHIN {
             let growth = self.state().growing.get(&id).cloned();
             if let Some(growth) = growth
                 && growth.wait_for_start().await
@@ -74,7 +78,7 @@ impl Keeper {
             if let Some((reader, ended)) = reader.zip(self.state().offered.find_served(id, clock.now())) {
                 return Some(GrowingCopy { copy: ServedCopy::new(self.clone(), reader, ended), growth: None });
             }
-            clock.sleep(LOOK_EVERY).await;
+            let _is_late = clock.timeout_at(began + ROUND_WITHIN, new_copies.changed()).await;
         }
         None
     }

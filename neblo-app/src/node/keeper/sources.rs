@@ -54,7 +54,11 @@ impl Sources for CopySources {
         while opened.is_none()
             && let Some(hit) = hits.next()
         {
-            opened = handle.connect_early(&hit, true, early).await.ok();
+            opened = handle
+                .connect_early(&hit, true, early)
+                .await
+                .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a keeper cannot reach a source"))
+                .ok();
             self.steering.record_listed(&hit);
         }
         let (stream, _) = opened.ok_or_else(|| NoMoreSources { why: "no source answers".to_owned() })?;

@@ -8,12 +8,13 @@ use futures::StreamExt;
 use futures::stream::{once, pending, select_all};
 use neblo_behaviour::net::{Connection, ListenOptions, Listener, ListenerEvent, Stream};
 use neblo_behaviour::{Failure, Handle};
+use tokio::sync::watch;
 
 use super::{
     forward::{ForwardedStream, Uploads},
     program::Program,
     quota::{EventStream, Permit, Resource},
-    registry::Entry,
+    registry::{BoundListener, Entry},
 };
 use crate::{
     formats::codes::service::ServiceAddress,
@@ -24,9 +25,8 @@ use crate::{
 
 /// Time to find an address among the listeners that a token names. The catalogue is in memory.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
-/// A program that listens again may be faster than the end of its last call. So a name that is in use is tried for half a second.
-const REBIND_ATTEMPTS: u32 = 10;
-const REBIND_PAUSE: Duration = Duration::from_millis(50);
+/// A program that listens again may be faster than the end of its last call. So it waits this long for a name that is in use.
+const REBIND_WITHIN: Duration = Duration::from_millis(500);
 
 impl Program {
     pub(crate) async fn dial(&self, request: DialRequest) -> Result<EventStream<ConnectionEvent>, ProgramProblem> {
@@ -71,14 +71,16 @@ impl Program {
         let options = ListenOptions::waiting(pause);
         let options = if request.unlisted { options.unlisted() } else { options };
         let permit = self.quota.take(Resource::Listener)?;
-        let listener = permit.run(bind(&handle, &request.name, options)).await??;
+        let listener =
+            permit.run(bind(&handle, &request.name, options, self.environment.freed_names.subscribe())).await??;
         let address = listener.address().to_string();
-        let listener = Arc::new(tokio::sync::Mutex::new(listener));
+        let listener =
+            Arc::new(tokio::sync::Mutex::new(BoundListener::new(listener, self.environment.freed_names.clone())));
         // An `accept` would otherwise hold the lock until the first caller.
         let unready = listener.clone().lock_owned().await;
         let registration = self.registry.add(Entry::Listener(listener));
         let listening = ListenEvent::Listening { id: registration.id.clone(), address };
-        let readiness = async move { Ok(unready.ready().await.map(|()| ListenEvent::Ready)?) };
+        let readiness = async move { Ok(unready.listener.ready().await.map(|()| ListenEvent::Ready)?) };
         Ok(permit.run_stream(once(ready(Ok(listening))).chain(once(readiness)).chain(pending()), registration))
     }
 
@@ -86,7 +88,7 @@ impl Program {
         self.wait_with(id, |entry| async move {
             let Entry::Listener(listener) = entry else { return Err(ProgramProblem::invalid("this is no listener")) };
             let permit = self.quota.wait_for(Resource::AcceptedConnection).await?;
-            let connection = listener.lock().await.accept().await?;
+            let connection = listener.lock().await.listener.accept().await?;
             Ok(self.hold_connection(connection, permit))
         })
         .await
@@ -110,7 +112,9 @@ impl Program {
                 Entry::Connection(connection, uploads) => {
                     (connection.accept_stream().await.map_err(explain_end)?, uploads)
                 }
-                Entry::Listener(listener) => (listener.lock().await.accept_stream().await?, Uploads::default()),
+                Entry::Listener(listener) => {
+                    (listener.lock().await.listener.accept_stream().await?, Uploads::default())
+                }
             };
             Ok(self.prepare_stream(stream, &uploads, permit))
         })
@@ -157,14 +161,21 @@ impl Program {
     }
 }
 
-async fn bind(handle: &Handle, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
-    for _ in 0..REBIND_ATTEMPTS {
-        match handle.listen_with(name, options.clone()).await {
-            Err(Failure::Invalid(_)) => handle.clock().sleep(REBIND_PAUSE).await,
-            bound => return bound,
+async fn bind(
+    handle: &Handle,
+    name: &str,
+    options: ListenOptions,
+    mut freed_names: watch::Receiver<()>,
+) -> Result<Listener, Failure> {
+    let deadline = handle.clock().now() + REBIND_WITHIN;
+    loop {
+        let bound = handle.listen_with(name, options.clone()).await;
+        let may_be_in_use = matches!(bound, Err(Failure::Invalid(_))) && handle.clock().now() < deadline;
+        if !may_be_in_use {
+            return bound;
         }
+        let _is_late = handle.clock().timeout_at(deadline, freed_names.changed()).await;
     }
-    handle.listen_with(name, options).await
 }
 
 fn set_resume_timeout(handle: Handle, milliseconds: Option<u32>) -> Handle {

@@ -43,6 +43,7 @@ impl Programs {
             handle: node.handle().clone(),
             network: node.config().network.clone(),
             rates,
+            freed_names: tokio::sync::watch::Sender::default(),
             quotas: Quotas::new(node.net.host().memory_budget().clone(), node.stopping.clone()),
         };
         let tokens = Arc::new(Tokens::load(node.store().clone(), environment.clone()).await?);

@@ -22,6 +22,8 @@ pub(super) struct Environment {
     pub(super) network: String,
     pub(super) rates: Rates,
     pub(super) quotas: Quotas,
+    /// Changes whenever a listener has given up its name.
+    pub(super) freed_names: tokio::sync::watch::Sender<()>,
 }
 
 impl Environment {

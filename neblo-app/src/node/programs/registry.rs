@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use neblo_behaviour::net::{Connection, Listener};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::forward::Uploads;
@@ -14,7 +15,27 @@ use crate::problem::{ProgramProblem, Reason};
 pub(super) enum Entry {
     Connection(Connection, Uploads),
     /// Calls that accept take turns.
-    Listener(Arc<tokio::sync::Mutex<Listener>>),
+    Listener(Arc<tokio::sync::Mutex<BoundListener>>),
+}
+
+/// A listener that tells when its name is free again. The notice comes last, because fields are dropped in order.
+pub(super) struct BoundListener {
+    pub(super) listener: Listener,
+    _notice: DropNotice,
+}
+
+impl BoundListener {
+    pub(super) fn new(listener: Listener, freed_names: watch::Sender<()>) -> Self {
+        Self { listener, _notice: DropNotice(freed_names) }
+    }
+}
+
+struct DropNotice(watch::Sender<()>);
+
+impl Drop for DropNotice {
+    fn drop(&mut self) {
+        self.0.send_replace(());
+    }
 }
 
 #[derive(Clone, Default)]

@@ -217,7 +217,9 @@ impl Publications {
         };
         let contents = self.contents.clone();
         run_blocking(move || {
-            let _is_made_again = contents.outboards.save_thumbnail(&root, &thumbnail);
+            if let Err(error) = contents.outboards.save_thumbnail(&root, &thumbnail) {
+                tracing::debug!(target: "neblo", %error, "cannot save a thumbnail");
+            }
             Ok(thumbnail)
         })
         .await

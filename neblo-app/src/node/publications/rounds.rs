@@ -13,7 +13,9 @@ use super::{
 };
 use crate::{node::publications::Publications, problem::NodeProblem, storage::store::PublicationRow, tasks};
 
-/// Interval of rounds without a change. Pauses between them take ten times as long as the last one, and at least `LEAST_PAUSE`.
+/// Interval of rounds without a change. They compare leases and batches with the network's date, which can jump.
+///
+/// Pauses between rounds take ten times as long as the last one, and at least `LEAST_PAUSE`.
 const ROUND_EVERY: Duration = Duration::from_secs(30);
 const LEAST_PAUSE: Duration = Duration::from_millis(200);
 /// Most visits at once.
@@ -66,7 +68,11 @@ impl Publications {
                 self.executor.report(row, Event::Visited(id, keeper, result)).await;
             }
             Job::Deposit => drop(Box::pin(self.deposit(row)).await),
-            Job::EndPreviews(folder) => drop(self.remove_previews(folder).await),
+            Job::EndPreviews(folder) => {
+                if let Err(error) = self.remove_previews(folder).await {
+                    tracing::debug!(target: "neblo", %error, "cannot remove previews");
+                }
+            }
         }
     }
 
@@ -75,6 +81,7 @@ impl Publications {
             (self.node.clock(), self.node.catalogue.watch(), self.node.keepers.subscribe());
         let (mut attendance, mut first_round) = (self.node.attendance.subscribe(), None);
         let mut has_too_few = self.node.has_too_few.subscribe();
+        let mut watcher = self.node.watcher.clone();
         loop {
             let (began, session) = (clock.now(), attendance.borrow_and_update().find_start());
             first_round.take_if(|(before, _)| *before != session);
@@ -89,11 +96,14 @@ impl Publications {
             }
             clock.sleep(clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, ROUND_EVERY)).await;
             let due = self.executor.select(|slot| slot.record.due_at).into_iter().fold(began + ROUND_EVERY, Ord::min);
+            let awaits_key = !self.executor.select(|slot| slot.record.new_key.map(drop)).is_empty();
             tokio::select! {
                 _ = changes.changed() => {}
                 _ = keepers.changed() => {}
                 _ = attendance.changed() => {}
                 _ = has_too_few.changed() => {}
+                // A leader may hold the row with the new key now.
+                Ok(()) = watcher.changed(), if awaits_key => {}
                 () = self.executor.needs_round.notified() => {}
                 () = clock.sleep_until(due) => {}
             }

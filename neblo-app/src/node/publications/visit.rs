@@ -47,8 +47,14 @@ impl Publications {
         };
         let lease = lessor.sign(&publication.metadata).filter(|lease| lease.id == id).ok_or(VisitError::Unreachable)?;
         let stream = self.node.connect_to_keeper(keeper, hit, WITH_A_LEASE, publication.allow_weak).await;
-        let mut stream = stream.map_err(|_| VisitError::Unreachable)?;
-        if !send_lease(&mut stream, self.node.clock(), &lease).await.map_err(|_| VisitError::Unreachable)? {
+        let mut stream = stream
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "no stream for a visit to a keeper"))
+            .map_err(|_| VisitError::Unreachable)?;
+        let sent = send_lease(&mut stream, self.node.clock(), &lease).await;
+        if !sent
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a keeper has not answered a lease"))
+            .map_err(|_| VisitError::Unreachable)?
+        {
             return Err(VisitError::Failed);
         }
         let (root, len) = file.unwrap_or((publication.metadata.root, publication.metadata.len));

@@ -22,7 +22,7 @@ use crate::{
     storage::store::Withdrawal,
 };
 
-/// Pauses between looks at the catalogue. The first lets an ordinary withdrawal arrive there.
+/// Pauses before a withdrawal is repeated. The first lets an ordinary withdrawal arrive there.
 const PAUSE: Backoff = Backoff { first: Duration::from_secs(3), longest: Duration::from_secs(120) };
 /// A withdrawal is deleted once its row has been gone for this long. A circle may have split, or a new leader may have an older list.
 const GONE_FOR: Duration = Duration::from_secs(3_600);
@@ -39,8 +39,13 @@ impl Publications {
         loop {
             clock.sleep(PAUSE.first).await;
             match self.withdraw_listed(&mut gone_since).await {
-                Ok(AT_ONCE) => rounds = 0,
-                Ok(_) => rounds = rounds.saturating_add(1),
+                Ok(None) => {
+                    self.executor.has_withdrawals.notified().await;
+                    rounds = 0;
+                    continue;
+                }
+                Ok(Some(AT_ONCE)) => rounds = 0,
+                Ok(Some(_)) => rounds = rounds.saturating_add(1),
                 Err(problem) => tracing::debug!(target: "neblo", %problem, "cannot withdraw rows yet"),
             }
             if clock.timeout(PAUSE.after(rounds), self.executor.has_withdrawals.notified()).await.is_ok() {
@@ -49,14 +54,17 @@ impl Publications {
         }
     }
 
-    /// Withdraws rows that the catalogue still has, and returns their number.
-    async fn withdraw_listed(&self, gone_since: &mut BTreeMap<[u8; 32], Instant>) -> Result<usize, NodeProblem> {
+    /// Withdraws rows that the catalogue still has, and returns their number. `None` if no withdrawal is saved.
+    async fn withdraw_listed(
+        &self,
+        gone_since: &mut BTreeMap<[u8; 32], Instant>,
+    ) -> Result<Option<usize>, NodeProblem> {
         let clock = self.node.clock();
         let today = self.node.today();
         let saved = self.executor.run(move |turn| turn.list_withdrawals(today)).await?;
         if saved.is_empty() {
             gone_since.clear();
-            return Ok(0);
+            return Ok(None);
         }
         // A node that is alone, or still loads, knows nothing about the circle's list.
         let is_ready = self.node.handle().clone().with_weak_anonymity(true).ready().await.is_ok();
@@ -85,7 +93,7 @@ impl Publications {
         }
         let rows = listed.into_iter().flat_map(|(withdrawal, hits)| hits.into_iter().map(move |hit| (withdrawal, hit)));
         let withdrawn = join_all(rows.take(AT_ONCE).map(|(withdrawal, hit)| self.withdraw_row(withdrawal, hit))).await;
-        Ok(withdrawn.into_iter().filter(|is_sent| *is_sent).count())
+        Ok(Some(withdrawn.into_iter().filter(|is_sent| *is_sent).count()))
     }
 
     async fn withdraw_row(&self, Withdrawal { secret_key, allow_weak, .. }: Withdrawal, hit: Hit) -> bool {

@@ -51,7 +51,7 @@ impl Service {
         let (keepers, me) = (self.node.keepers.borrow().clone(), net.peer_id());
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
         let details = self.node.handle().details().await.unwrap_or_default();
-        let is_catching_up = self.node.is_catching_up().await;
+        let is_catching_up = self.node.is_catching_up();
         let relay_limit = self.node.handle().relay_rate().map(|rate| {
             let reason = if self.node.config().limits.relayed_rate.bytes().is_some() {
                 RelayLimitReason::Setting

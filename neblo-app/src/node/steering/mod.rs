@@ -223,7 +223,12 @@ impl Steering {
         let rows = leases.read().keepers().filter(|(owner, _)| *owner == keeper).map(|(_, hit)| hit.clone()).collect();
         let asking = async {
             let (mut stream, _) = connect_to(handle, rows, Some(keeper), FOR_A_GROWING_COPY).await?;
-            let lacking = ask_for_copy(&mut stream, handle.clock(), id).await.ok()?;
+            let lacking = ask_for_copy(&mut stream, handle.clock(), id)
+                .await
+                .inspect_err(
+                    |error| tracing::debug!(target: "neblo", %error, "a keeper has not said how far its copy is"),
+                )
+                .ok()?;
             tracing::debug!(target: "neblo", lacking, "asked a keeper");
             Some((stream, lacking?))
         };
@@ -281,5 +286,10 @@ async fn connect_to(
     early: &[u8],
 ) -> Option<(AnonymousStream, bool)> {
     let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(rows).with_servers(move |_| server);
-    finder.connect(early).await?.1.ok()
+    finder
+        .connect(early)
+        .await?
+        .1
+        .inspect_err(|error| tracing::debug!(target: "neblo", %error, "no stream to the chosen source"))
+        .ok()
 }

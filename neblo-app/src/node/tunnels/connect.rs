@@ -60,7 +60,9 @@ impl Tunnels {
                 () = events.closed() => return Ok(()),
             };
             while forwarding.try_join_next().is_some() {}
-            let Ok(local) = accepted else {
+            let Ok(local) =
+                accepted.inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot accept a connection"))
+            else {
                 // Most likely, the process has too many open files.
                 self.node.handle().clock().sleep(PAUSE).await;
                 continue;

@@ -90,7 +90,9 @@ impl TunnelServer {
                 drop(counted);
             });
         }
-        let _unconfirmed = tunnel.close().await;
+        if let Err(error) = tunnel.close().await {
+            tracing::debug!(target: "neblo", %error, "the close of a tunnel is not confirmed");
+        }
         if !tunnel.is_over_budget() {
             // Bytes that have arrived still reach the address, if it reads them in time.
             let delivering = async { while forwarding.join_next().await.is_some() {} };

@@ -182,7 +182,9 @@ impl Store {
 
     /// Runs a query.
     fn read<T>(&self, work: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        work(&self.connection()).map_err(|e| self.convert_error(e))
+        work(&self.connection())
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a query of the database has failed"))
+            .map_err(|e| self.convert_error(e))
     }
 
     /// Runs a transaction, and returns once it outlasts a power cut.
@@ -208,7 +210,9 @@ impl Store {
             transaction.commit()?;
             Ok(value)
         };
-        begin().map_err(|e| self.convert_error(e))
+        begin()
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a change of the database has failed"))
+            .map_err(|e| self.convert_error(e))
     }
 
     /// Removes deleted data from the write-ahead log, which would keep it for a long time.

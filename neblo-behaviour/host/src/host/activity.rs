@@ -1,13 +1,13 @@
-//! Lets the tasks that look after a node rest while nothing happens.
+//! Wakes the tasks that look after a node when its connections, addresses, paths or members change.
 
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::Clock;
 use tokio::sync::watch;
 
-/// Time after a change for which tasks go on looking. The longest wait that a change starts is 20 s.
+/// Time after a change for which the host checks its timers each second. The longest wait that a change starts is 20 s.
 const SETTLES_WITHIN: Duration = Duration::from_secs(25);
-/// Longest rest. All tasks then look in one wakeup, because a few facts change without an event.
+/// Longest time without a notice, as [`ActivityWatch::pause`] promises.
 pub(super) const LONGEST_REST: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ impl Activity {
     }
 }
 
-/// Paces a task that looks at the state of a host. [`Host::watch_activity`](super::Host::watch_activity) returns it.
+/// Tells a task about the changes of a host. [`Host::watch_activity`](super::Host::watch_activity) returns it.
 #[derive(Debug)]
 pub struct ActivityWatch {
     pub(super) activity: watch::Receiver<Activity>,
@@ -32,6 +32,13 @@ pub struct ActivityWatch {
 }
 
 impl ActivityWatch {
+    /// Waits until a connection, an address, a path or the member list may have changed since the last wait.
+    ///
+    /// Returns false if the host is gone.
+    pub async fn wait_for_change(&mut self) -> bool {
+        self.activity.changed().await.is_ok()
+    }
+
     /// Waits for `interval` if a connection, an address, a path or the member list has changed lately.
     ///
     /// Otherwise it rests until the next change, for half a minute at most. Returns the length of that rest, unless the machine slept in it.

@@ -8,10 +8,10 @@ use libp2p::Multiaddr;
 use super::{Host, Inner, Peer, Request};
 use crate::error::Error;
 
-/// Interval between two looks. A node that has just started reaches a friend in this time, if it can.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Looks between two dials to the addresses in a recovery text.
-const LOOKS_PER_DIAL: usize = 8;
+/// Time from a change to the next look. A node that has just started or moved reaches a friend in this time, if it can.
+const SETTLES_WITHIN: Duration = Duration::from_secs(2);
+/// Interval between dials to the addresses in a recovery text.
+const DIAL_EVERY: Duration = Duration::from_secs(16);
 
 impl Host {
     /// Dials these addresses now, and again whenever this node looks for its friends.
@@ -38,6 +38,9 @@ impl Host {
 pub(super) async fn watch_circle(host: Weak<Inner>) {
     // Connections from before a change of address take a while to end. They show nothing about the new address.
     let (mut addresses, mut connected, mut stale) = (Vec::new(), Vec::new(), Vec::<Peer>::new());
+    let Some(mut activity) = host.upgrade().map(|host| host.shared.watch_activity()) else { return };
+    let clock = activity.clock.clone();
+    let mut next_dial = clock.now();
     for look in 0.. {
         let Some(host) = host.upgrade().map(Host).filter(|host| host.membership().circle.is_some()) else { return };
         let before = std::mem::replace(&mut connected, host.peers());
@@ -45,21 +48,28 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
             stale = before;
         }
         stale.retain(|old| connected.iter().any(|peer| (peer.id, peer.since) == (old.id, old.since)));
-        let mut result = host.look_for_circle(look % LOOKS_PER_DIAL == 0).await.and(host.date_closings().await);
+        let is_dial_due = clock.now() >= next_dial;
+        if is_dial_due {
+            next_dial = clock.now() + DIAL_EVERY;
+        }
+        let mut result = host.look_for_circle(is_dial_due).await.and(host.date_closings().await);
         if look > 0 || !host.has_known_addresses() {
             result = result.and(host.review_addresses(addresses.clone(), stale.is_empty()).await);
         }
         if let Err(error) = result {
             tracing::debug!(target: "neblo", %error, "cannot look after the circle");
         }
-        let pause = host.clock().sleep(LOOK_EVERY);
-        let mut activity = host.watch_activity();
-        let is_recovering = host.membership().circle.is_some_and(|own| own.addresses_to_try.is_some());
+        let own = host.membership().circle;
+        let is_recovering = own.as_ref().is_some_and(|own| own.addresses_to_try.is_some());
+        // Only the connected members' clocks can date a closing.
+        let awaits_time =
+            !connected.is_empty() && own.is_some_and(|own| own.codes.iter().any(|code| code.has_undated_closing));
         drop(host);
         if is_recovering {
-            pause.await;
-        } else {
-            activity.pause(LOOK_EVERY).await;
+            let _is_due = clock.timeout_at(next_dial - SETTLES_WITHIN, activity.wait_for_change()).await;
+        } else if look > 0 && !awaits_time {
+            activity.wait_for_change().await;
         }
+        clock.sleep(SETTLES_WITHIN).await;
     }
 }

@@ -13,8 +13,8 @@ use super::{Host, Request, Shared, circle_watch::watch_circle, reconnect::keep_r
 use crate::address::find_peer;
 use crate::error::Error;
 
-/// Interval between checks for new addresses and peers.
-const POLL_EVERY: Duration = Duration::from_secs(1);
+/// Interval at which a waiting program hears that the node still tries.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// First pause between attempts. It grows by half each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 /// Longest pause between attempts.
@@ -108,7 +108,7 @@ impl Host {
                 tokio::select! {
                     biased;
                     result = &mut joining => break result,
-                    () = self.clock().sleep(POLL_EVERY) => on_wait(),
+                    () = self.clock().sleep(REPORT_EVERY) => on_wait(),
                 }
             };
             match result {
@@ -155,28 +155,24 @@ impl Host {
             let state = self.0.shared.lock();
             (state.list_addresses(), state.list_found(), state.reunions)
         };
-        let (until, before) = (self.clock().now() + pause, list());
-        while self.clock().now() < until {
-            self.clock().sleep(POLL_EVERY).await;
-            if list() != before {
-                return true;
-            }
-        }
-        false
+        let before = list();
+        self.wait_for_condition(pause, || list() != before).await
+    }
+
+    /// Returns true as soon as a condition on the host holds, and false after this time.
+    async fn wait_for_condition(&self, within: Duration, condition: impl Fn() -> bool) -> bool {
+        let mut activity = self.watch_activity();
+        let waiting = async { while !condition() && activity.wait_for_change().await {} };
+        self.clock().timeout(within, waiting).await.is_ok()
     }
 
     /// Returns the peers to join through. It gives those from mDNS or a recovery text a moment to answer.
     async fn wait_for_targets(&self) -> Vec<Multiaddr> {
-        let until = self.clock().now() + NEIGHBOURS_WITHIN;
         let to_try = self.membership().circle.and_then(|circle| circle.addresses_to_try);
-        let may_find = self.0.uses_mdns || to_try.is_some_and(|addresses| !addresses.is_empty());
-        loop {
-            let targets = self.list_targets();
-            if !targets.is_empty() || !may_find || self.clock().now() >= until {
-                return targets;
-            }
-            self.clock().sleep(POLL_EVERY / 10).await;
+        if self.0.uses_mdns || to_try.is_some_and(|addresses| !addresses.is_empty()) {
+            self.wait_for_condition(NEIGHBOURS_WITHIN, || !self.list_targets().is_empty()).await;
         }
+        self.list_targets()
     }
 
     /// Lists the bootstrap peers, the nodes that this one has found, and then remembered members, dialable and recent ones first.
@@ -206,7 +202,7 @@ async fn name_new_peers(handle: Handle, shared: Arc<Shared>, bootstrap: Vec<Mult
     let mut activity = shared.watch_activity();
     let (mut named, mut looked_up) = (Vec::new(), clock.now());
     loop {
-        activity.pause(POLL_EVERY).await;
+        activity.wait_for_change().await;
         let mut found = shared.lock().list_found();
         if shared.lock().list_peers().next().is_none() && clock.elapsed(looked_up) > LONGEST_PAUSE {
             found.extend(shared.look_up_names(&bootstrap).await);

@@ -23,8 +23,7 @@ pub(super) async fn keep_reconnecting(host: Weak<Inner>) {
     let mut rounds = 0;
     loop {
         let awaited = last_state.as_ref().map_or(Recheck::LostFriends, |(recheck, _)| *recheck);
-        let pause = activity.pause(choose_pause(Recheck::LostFriends, 0));
-        let _is_due = clock.timeout_at(last_round + choose_pause(awaited, rounds), pause).await;
+        let _is_due = clock.timeout_at(last_round + choose_pause(awaited, rounds), activity.wait_for_change()).await;
         let Some(host) = host.upgrade().map(Host) else { return };
         let recheck = if host.relays().is_empty() { Recheck::LostFriends } else { Recheck::MissingFriends };
         let state = Some((recheck, host.0.shared.monitor.snapshot()));
@@ -50,6 +49,7 @@ impl Host {
         let relays: BTreeSet<_> = self.relays().iter().filter_map(find_peer).collect();
         let known = self.list_targets().into_iter().rev().filter_map(|address| Some((find_peer(&address)?, address)));
         self.0.shared.lock().reunited.extend(known.filter(|(peer, _)| relays.contains(peer)));
+        self.0.shared.activity.send_modify(|_| {});
     }
 
     async fn redial_friends(&self, recheck: Recheck) {

@@ -21,6 +21,7 @@ use super::activity::{Activity, LONGEST_REST};
 use super::bound_listeners::BoundListener;
 use super::events::record_event;
 use super::state::Shared;
+use super::state::SwarmState;
 use crate::address::find_peer;
 use crate::behaviour::BehaviourEvent;
 use crate::budget::PeerAccounts;
@@ -131,13 +132,13 @@ pub(super) async fn run_swarm(
             }
         }
         accounts.update(swarm, reach.list_members());
-        record_reach(&shared, &mut reach);
+        let has_reach_changed = record_reach(&shared, &mut reach);
 
         let now = shared.clock.now();
         if has_changed || has_slept {
             activity.changed_at = now;
         }
-        if has_changed || has_slept || now >= published_at + LONGEST_REST {
+        if has_changed || has_slept || has_reach_changed || now >= published_at + LONGEST_REST {
             published_at = now;
             shared.activity.send_replace(activity);
         }
@@ -205,8 +206,13 @@ pub(super) fn maintain_reach(swarm: &mut dyn AnySwarm, shared: &Shared, reach: &
     }
 }
 
-pub(super) fn record_reach(shared: &Shared, reach: &mut AddressManager) {
+/// Returns whether anything has changed.
+pub(super) fn record_reach(shared: &Shared, reach: &mut AddressManager) -> bool {
     let mut state = shared.lock();
+    let describe = |state: &SwarmState| {
+        (state.reachability.clone(), state.address_facts.clone(), state.relays.clone(), state.found.clone())
+    };
+    let before = describe(&state);
     state.reachability = reach.describe();
     let public = reach.list_public();
     if state.reachability.is_tested && !public.is_empty() && state.public_addresses != public {
@@ -220,6 +226,7 @@ pub(super) fn record_reach(shared: &Shared, reach: &mut AddressManager) {
         shared.save(|saved| [&answered, &relays].into_iter().for_each(|hosts| saved.add_ipfs_hosts(hosts)));
     }
     (state.public_relays, state.found) = (relays, reach.list_found());
+    describe(&state) != before
 }
 
 fn dial_each(swarm: &mut dyn AnySwarm, shared: &Shared, addresses: Vec<Multiaddr>) {
@@ -227,7 +234,11 @@ fn dial_each(swarm: &mut dyn AnySwarm, shared: &Shared, addresses: Vec<Multiaddr
     for address in addresses {
         match find_peer(&address) {
             Some(peer) => by_peer.entry(peer).or_default().push(address),
-            None => _ = swarm.dial(address.into()),
+            None => {
+                _ = swarm
+                    .dial(address.into())
+                    .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a dial cannot begin"))
+            }
         }
     }
     for (peer, mut addresses) in by_peer.into_iter().sample(&mut rand::rng(), MAX_DIALLED) {
@@ -241,7 +252,11 @@ fn dial_each(swarm: &mut dyn AnySwarm, shared: &Shared, addresses: Vec<Multiaddr
         // The peer's machine and the routers may still hold a dead connection from the listener's port.
         let dial = dial.allocate_new_port().override_dial_concurrency_factor(DIALLED_AT_ONCE).build();
         let connection = dial.connection_id();
-        if swarm.dial(dial).is_ok() {
+        if swarm
+            .dial(dial)
+            .inspect_err(|error| tracing::debug!(target: "neblo", %peer, %error, "a dial cannot begin"))
+            .is_ok()
+        {
             shared.lock().redials.insert(connection, spares);
         }
     }

@@ -62,7 +62,10 @@ impl Name {
             }
             drop(self.running.lock().await);
         };
-        let _is_slow = clock.timeout(if has_answer { NEW_ANSWER_TIMEOUT } else { FIRST_ANSWER_TIMEOUT }, waiting).await;
+        let patience = if has_answer { NEW_ANSWER_TIMEOUT } else { FIRST_ANSWER_TIMEOUT };
+        if clock.timeout(patience, waiting).await.is_err() {
+            tracing::debug!(target: "neblo", name = self.text, has_answer, "the name servers do not answer in time");
+        }
         self.last_answer.lock().clone()
     }
 }

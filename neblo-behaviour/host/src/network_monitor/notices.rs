@@ -9,13 +9,21 @@ impl Notices {
     const GROUPS: [u32; 7] = [1, 5, 7, 8, 9, 11, 19];
 
     pub(super) fn subscribe() -> Option<Self> {
+        Self::open()
+            .inspect_err(
+                |error| tracing::debug!(target: "neblo", %error, "the system reports no changes of the network"),
+            )
+            .ok()
+    }
+
+    fn open() -> std::io::Result<Self> {
         use netlink_sys::AsyncSocket;
-        let mut socket = netlink_sys::TokioSocket::new(netlink_sys::protocols::NETLINK_ROUTE).ok()?;
-        socket.socket_mut().bind_auto().ok()?;
+        let mut socket = netlink_sys::TokioSocket::new(netlink_sys::protocols::NETLINK_ROUTE)?;
+        socket.socket_mut().bind_auto()?;
         for group in Self::GROUPS {
-            socket.socket_mut().add_membership(group).ok()?;
+            socket.socket_mut().add_membership(group)?;
         }
-        Some(Self(socket))
+        Ok(Self(socket))
     }
 
     /// Waits for a notice, and discards all that have come. An error counts as one, because it means that some were lost.

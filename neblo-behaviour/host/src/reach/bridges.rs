@@ -76,8 +76,9 @@ impl Bridges {
             .iter()
             .filter(|bridge| !self.reservations.contains_key(bridge) && !self.pauses.contains_key(bridge));
         for bridge in new.sample(&mut rand::rng(), MAX_BRIDGES.saturating_sub(self.reservations.len())) {
-            if let Ok(listener) = swarm.listen_on(write_bridge_address(*bridge)) {
-                self.reservations.insert(*bridge, listener);
+            match swarm.listen_on(write_bridge_address(*bridge)) {
+                Ok(listener) => _ = self.reservations.insert(*bridge, listener),
+                Err(error) => tracing::debug!(target: "neblo", %error, "cannot listen at a bridge"),
             }
         }
         for peer in due {

@@ -79,25 +79,31 @@ fn read_answer(packet: &[u8], request: &Message, port: Port) -> Option<Result<Le
     Some(Err(Failure::Refused(refusal)))
 }
 
+fn explain_silence(error: std::io::Error) -> Failure {
+    tracing::debug!(target: "neblo", %error, "cannot ask the router with PCP");
+    Failure::Silent
+}
+
 async fn ask(clock: &Clock, router: SocketAddr, port: Port, request: &Message, tries: u8) -> Result<Lease, Failure> {
-    let socket = UdpSocket::bind((port.inside.ip(), 0)).await.map_err(|_| Failure::Silent)?;
+    let socket = UdpSocket::bind((port.inside.ip(), 0)).await.map_err(explain_silence)?;
     // A connected socket learns at once that nobody listens. But over IPv6, the answer may come from another address of the router.
     if router.is_ipv4() {
-        socket.connect(router).await.map_err(|_| Failure::Silent)?;
+        socket.connect(router).await.map_err(explain_silence)?;
     }
     let mut packet = [0; MAX_MESSAGE];
     for before in 0..tries {
         let exchange = async {
-            if router.is_ipv4() { socket.send(request).await } else { socket.send_to(request, router).await }.ok()?;
+            if router.is_ipv4() { socket.send(request).await } else { socket.send_to(request, router).await }
+                .map_err(explain_silence)?;
             loop {
-                let len = socket.recv(&mut packet).await.ok()?;
+                let len = socket.recv(&mut packet).await.map_err(explain_silence)?;
                 if let Some(answer) = read_answer(&packet[..len], request, port) {
-                    return Some(answer);
+                    return answer;
                 }
             }
         };
         if let Ok(answer) = clock.timeout(FIRST_TIMEOUT * (1 << before), exchange).await {
-            return answer.unwrap_or(Err(Failure::Silent));
+            return answer;
         }
     }
     Err(Failure::Silent)

@@ -63,7 +63,7 @@ impl Behaviour {
 
     /// Returns how the node is doing now. [`Handle::states`](crate::Handle::states) yields the same.
     pub fn state(&self) -> State {
-        self.handle.derive_state(&self.node.status(), &self.details(), *self.shared.state_changes.borrow())
+        self.read_facts().state()
     }
 
     /// Returns the same as [`Handle::status`](crate::Handle::status).

@@ -37,23 +37,6 @@ fn is_join(command: &Command<PeerId>) -> bool {
     matches!(command, Command::Subscribe { .. } | Command::CreateRing { .. } | Command::Rejoin { .. })
 }
 
-fn may_change_state(event: &NodeEvent<PeerId>) -> bool {
-    matches!(
-        event,
-        NodeEvent::Subscribed { .. }
-            | NodeEvent::Isolated
-            | NodeEvent::RelaysChanged
-            | NodeEvent::RangeChanged { .. }
-            | NodeEvent::SubgroupChanged { .. }
-            | NodeEvent::PathReady(_)
-            | NodeEvent::PathLost(_)
-            | NodeEvent::CircleMemory(_)
-            | NodeEvent::CatalogueState(_)
-            | NodeEvent::CatalogueCaughtUp(_)
-            | NodeEvent::PostsCaughtUp(_)
-    )
-}
-
 impl Behaviour {
     /// Answers a command with a failure.
     fn fail(&mut self, pending: Pending, failure: Failure) {
@@ -80,9 +63,6 @@ impl Behaviour {
         }
         if let Command::Leave { token } = command {
             self.leave_token = Some(token);
-        }
-        if matches!(command, Command::AllowWeak | Command::RefuseWeak | Command::Leave { .. }) {
-            self.shared.notify_state_readers();
         }
         self.inputs.push_back(Input::Command(command));
     }
@@ -119,6 +99,7 @@ impl Behaviour {
                 let answers = self.callbacks.range_tasks.check_leftovers();
                 let _ = reply.send(Ok(LeftoverChecks { has_closure: self.callbacks.has_migration_closure(), answers }));
             }
+            Request::Watch(reply) => self.watchers.waiting.push(reply),
             Request::Permitted(request, permit) => {
                 drop(permit);
                 self.on_request(*request);
@@ -248,9 +229,6 @@ impl Behaviour {
     /// Passes on a node event: to a handler, to the directory, or to the swarm.
     pub(super) fn report(&mut self, event: NodeEvent<PeerId>) {
         let Some(event) = self.callbacks.dispatch(event, self.node.ring()) else { return };
-        if may_change_state(&event) {
-            self.shared.notify_state_readers();
-        }
         let event = match event {
             NodeEvent::RowAdded { row, payload } => {
                 self.directory.push(DirectoryEvent::RowAdded { row, payload });
@@ -275,7 +253,7 @@ impl Behaviour {
             }
             NodeEvent::CatalogueState(state) => return self.shared.catalogue.lock().set_state(state),
             NodeEvent::CatalogueCaughtUp(is_caught_up) => {
-                self.shared.catalogue.lock().is_caught_up = is_caught_up;
+                self.shared.catalogue.lock().set_caught_up(is_caught_up);
                 return;
             }
             NodeEvent::PostAdded { entry, order } => return self.shared.posts.lock().add(entry, order),

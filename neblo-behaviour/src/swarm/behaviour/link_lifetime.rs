@@ -73,7 +73,7 @@ impl Behaviour {
         }
         if !self.guest.setup.check_identity(hello, carrier.dialled_address.is_some()) {
             carrier.order(Job::CloseReader(reader));
-            self.shared.notify_state_readers();
+            self.watchers.is_stale = true;
             return self.on_foreign(peer, connection);
         }
         self.guest.circuits.on_hello(carrier, hello);
@@ -261,7 +261,6 @@ impl Behaviour {
     /// Notes an input that the node is about to handle. After the end of a link, its frames belong to the next one.
     pub(super) fn record_report(&mut self, input: &Input<PeerId>) {
         let Some(peer) = find_ended_peer(input) else { return };
-        self.shared.notify_state_readers();
         if !self.inputs.iter().any(|later| find_ended_peer(later) == Some(peer)) {
             self.unreported_ends.remove(&peer);
         }

@@ -40,6 +40,7 @@ mod stream_loads;
 mod streams;
 mod timers;
 mod unsteady_links;
+mod watchers;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fmt;
@@ -125,6 +126,7 @@ pub struct Behaviour {
     pub(super) sleep: SleepDetector,
     /// How often the machine has slept.
     sleeps: u64,
+    watchers: watchers::Watchers,
     /// Protocol names for the substreams of this network.
     names: ProtocolNames,
     /// Template for the first frame on each lane.
@@ -248,6 +250,7 @@ impl Behaviour {
             timers: Timers::new(shared.clone()),
             sleep: SleepDetector::new(&swarm.clock),
             sleeps: 0,
+            watchers: watchers::Watchers::default(),
             names: ProtocolNames::new(&network),
             greeting,
             link_numbers,

@@ -15,8 +15,8 @@ use crate::swarm::shared::Shared;
 
 /// Time for which a search without hits waits for them. A friend may have sent the link a moment after publishing.
 const NEWS_ARRIVE_WITHIN: Duration = Duration::from_millis(300);
-/// Interval at which a waiting search looks for changes.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// Shortest time between two passes of a search over all rows. A loading catalogue changes with each frame.
+const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Selects rows of the catalogue.
 pub(super) type RowFilter = Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>;
@@ -68,8 +68,11 @@ impl Handle {
     ///
     /// A node that keeps no catalogue finds nothing at once.
     pub(super) async fn search_catalogue(&self, filter: &RowFilter, window: Duration) -> (Vec<Hit>, CatalogueState) {
-        let (began, mut searched) = (self.clock().now(), None);
+        let began = self.clock().now();
+        let mut searched = None;
+        let mut changes = self.shared.catalogue.lock().changes.subscribe();
         loop {
+            let searched_at = self.clock().now();
             let (hits, state) = {
                 let copy = self.shared.catalogue.lock();
                 let is_new = searched.replace(copy.version) != Some(copy.version);
@@ -85,7 +88,9 @@ impl Handle {
             if !hits.is_empty() || self.clock().elapsed(began) >= patience {
                 return (hits, state);
             }
-            self.clock().sleep(LOOK_EVERY).await;
+            let _is_late =
+                self.clock().timeout(patience.saturating_sub(self.clock().elapsed(began)), changes.changed()).await;
+            self.clock().sleep_until(searched_at + SEARCH_PAUSE).await;
         }
     }
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use futures::SinkExt;
 use futures::channel::{mpsc, oneshot};
 use libp2p_identity::PeerId;
+use tokio::sync::watch;
 
-use super::Handle;
+use super::{Facts, Handle};
 use crate::protocol::interface::{Answer, Command, Failure, Token};
 use crate::swarm::callbacks::{LeftoverChecks, PendingRange, RangeTask, Reader, Slot};
 use crate::swarm::clock::Clock;
@@ -34,6 +35,8 @@ pub(crate) enum Request {
     ReleaseRangeWork(Arc<PendingRange>),
     /// Ask the async range handlers whether they have data left.
     CheckLeftovers(oneshot::Sender<Result<LeftoverChecks, Failure>>),
+    /// Subscribe to the node's facts, as they are after all earlier requests.
+    Watch(oneshot::Sender<Result<watch::Receiver<Facts>, Failure>>),
     /// A request from a call that never waits.
     Permitted(Box<Request>, Permit),
 }

@@ -12,7 +12,7 @@
 //! | serves without hiding | `visibility` |
 //! | lists all publications | `catalogue` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
-//! | reads the node's state | `states`, `status` |
+//! | reads the node's state | `watcher`, `state`, `status` |
 //! | takes back invitations to its circle | `circle` |
 //!
 //! `commands` carries all calls to the behaviour.
@@ -25,7 +25,8 @@ mod membership;
 
 mod ready;
 
-mod states;
+mod state;
+mod watcher;
 
 mod posts;
 
@@ -83,7 +84,8 @@ pub use self::race::Race;
 pub use self::receivers::{Messages, Requests};
 pub use self::response::ResponseHandle;
 pub use self::service::Service;
-pub use self::states::{State, States};
+pub use self::state::State;
+pub use self::watcher::{Snapshot, States, Watcher};
 
 pub(crate) use self::commands::{MAX_COMMANDS, Pending, Request};
 pub(crate) use self::directory::DirectoryQueue;
@@ -91,6 +93,7 @@ pub(crate) use self::incoming::IncomingQueues;
 pub(crate) use self::membership::{FAREWELL_TIMEOUT, group_by_peer};
 pub(crate) use self::service::NO_EXPIRY;
 pub(crate) use self::service_link::check_name;
+pub(crate) use self::watcher::{Facts, Sleeps};
 
 use super::shared::Shared;
 use crate::protocol::interface::DEFAULT_DEADLINE;
@@ -127,7 +130,7 @@ pub(crate) enum DialPause {
 /// | keep values on the ring | [`Store`](crate::store::Store) |
 /// | stop calling among fewer than four people | [`with_dial_pause`](Self::with_dial_pause) |
 /// | accept fewer than four people | [`with_weak_anonymity`](Self::with_weak_anonymity) |
-/// | follow the node's state | [`states`](Self::states) |
+/// | follow the node's state | [`states`](Self::states), or [`watch`](Self::watch) for members and sleeps too |
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

@@ -107,7 +107,10 @@ impl Handle {
         loop {
             if !finder.has_next() {
                 match finder.look_up(WINDOW).await {
-                    Ok(()) if finder.is_unknown() => return Err(Failure::NotFound),
+                    Ok(()) if finder.is_unknown() => {
+                        tracing::debug!(target: "neblo", "all leaders have answered, and none lists the service");
+                        return Err(Failure::NotFound);
+                    }
                     // Anybody may answer for a name, so the first leader must not decide alone. Forged hits for a link fail, and only
                     // then does `open` wait for the other leaders.
                     Ok(()) if target.key.is_none() || last.lock().is_some() => finder.collect().await,
@@ -130,6 +133,7 @@ impl Handle {
                 Some((_, Err(failure))) => *last.lock() = Some(failure),
                 None => {}
             }
+            tracing::debug!(target: "neblo", failure = ?*last.lock(), "no stream to a service yet");
             let is_too_weak = matches!(*last.lock(), Some(Failure::TooWeak { .. }));
             if is_too_weak
                 && let Some(shortage @ Failure::TooFewRelays { .. }) = self.read_missing(self.allow_weak).await?

@@ -6,8 +6,6 @@ use super::{Handle, Request};
 use crate::protocol::client::AnonymitySet;
 use crate::protocol::interface::{Command, Details, Failure, Purpose, Status};
 
-/// Interval between checks.
-const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// Time limit for the node's status. A polled swarm answers at once.
 const STATUS_WITHIN: Duration = Duration::from_secs(5);
 /// Members that every path needs, even a weak one.
@@ -82,11 +80,12 @@ impl Handle {
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn ready(&self) -> Result<(), Failure> {
         let waiting = async {
-            while let Some(missing) = self.read_missing(self.allow_weak).await? {
+            let mut watcher = self.watch().await?;
+            while let Some(missing) = watcher.find_missing() {
                 if !missing.is_retryable() {
                     return Err(missing);
                 }
-                self.clock().sleep(CHECK_EVERY).await;
+                watcher.changed().await?;
             }
             Ok(())
         };

@@ -30,12 +30,9 @@ pub(super) fn answer(nodes: &mut [Swarm<Behaviour>], token: u64, answer: Answer)
 }
 
 /// Says that the first node is ready.
-async fn answer_ready(nodes: &mut [Swarm<Behaviour>]) {
-    let Command::Status { token } = next_command(nodes).await else { panic!("no request for the status") };
+fn pretend_ready(nodes: &mut [Swarm<Behaviour>]) {
     let ready = Status { address: Some(OverlayAddr(1)), ready: true, anonymity_set: 5, ..Status::default() };
-    answer(nodes, token, Answer::Status(Box::new(ready)));
-    let Command::Details { token } = next_command(nodes).await else { panic!("no request for the details") };
-    answer(nodes, token, Answer::Details(Box::default()));
+    nodes[0].behaviour_mut().script_status(ready);
 }
 
 fn hit(key: [u8; 32], subgroup: u128, registration: u64) -> Hit {
@@ -59,7 +56,7 @@ fn a_service_that_has_moved_opens_while_its_former_path_is_silent() {
         let handle = nodes[0].behaviour().handle();
         let opening = tokio::spawn(async move { handle.open_key("clock", key).await });
 
-        answer_ready(&mut nodes).await;
+        pretend_ready(&mut nodes);
         let Command::Lookup { token: lookup, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
         let stale = vec![hit(key, 1, 1), hit(key, 1, 2)];
         answer(&mut nodes, lookup, Answer::Hits { hits: stale, answered: 1, asked: 2 });
@@ -91,7 +88,7 @@ fn a_service_whose_only_stream_fails_is_looked_up_again() {
         let mut nodes = [start(&net).await];
         let handle = nodes[0].behaviour().handle();
         tokio::spawn(async move { handle.open("clock").await });
-        answer_ready(&mut nodes).await;
+        pretend_ready(&mut nodes);
         for _ in 0..2 {
             let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
             answer(&mut nodes, token, Answer::Hits { hits: vec![hit([7; 32], 1, 1)], answered: 1, asked: 1 });
@@ -108,7 +105,7 @@ fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
         let mut nodes = [start(&net).await];
         let handle = nodes[0].behaviour().handle();
         let opening = tokio::spawn(async move { handle.open_key("clock", [7; 32]).await });
-        answer_ready(&mut nodes).await;
+        pretend_ready(&mut nodes);
         // A leader is silent in the first round, so only the other four count.
         for answered in [1, 2, 2, 2, 2] {
             for wanted in [key_query(&[7; 32]), b"clock".to_vec()] {

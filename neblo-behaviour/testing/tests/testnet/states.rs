@@ -191,3 +191,26 @@ fn a_member_is_ready_and_sure_that_nobody_offers_something_only_while_its_leader
         assert!(took < MINUTE, "{took:?}");
     });
 }
+
+#[test]
+fn a_watcher_wakes_for_members_and_sleeps_but_not_while_nothing_changes() {
+    run(async |net| {
+        let mut members = net.start_circle(5).await;
+        let node = members.remove(1);
+        net.advance(600 * SECOND).await;
+        let mut watcher = node.handle().watch().await.unwrap();
+        assert_eq!(watcher.get().members.len(), 5);
+        assert!(net.clock().timeout(60 * SECOND, watcher.changed()).await.is_err(), "{:?}", watcher.get());
+
+        members.pop().unwrap().stop().await;
+        watcher.wait_for(|snapshot| snapshot.members.len() == 4).await.unwrap();
+
+        node.set_clock_offset(30);
+        let woken = watcher.wait_for(|snapshot| snapshot.time_asleep >= 30 * SECOND).await.unwrap();
+        assert!(woken.is_catching_up && woken.members.is_empty(), "{woken:?}");
+        watcher.wait_for(|snapshot| snapshot.members.len() == 4 && !snapshot.is_catching_up).await.unwrap();
+
+        node.stop().await;
+        assert_eq!(watcher.wait_for(|_| false).await, Err(neblo_behaviour::Failure::Closed));
+    });
+}

@@ -15,8 +15,8 @@ use crate::{
     frontend::{
         api::{Client, Invitation, socket_path},
         cli::{
-            data_dir::{claim, is_running},
             accepting::accept,
+            data_dir::{claim, is_running},
         },
         demo::{Transport, check_descriptors, choose_listen_address, create_folder},
         foreground::run::run_with_metrics,

@@ -15,7 +15,10 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use self::calls::{AfterStop, PageCalls};
-use super::{Env, accepting::accept, background::keep_log_short, crash, service_run::ServiceRun, stop::wait_until_stopped, supervisor::LOG_FILE};
+use super::{
+    Env, accepting::accept, background::keep_log_short, crash, service_run::ServiceRun, stop::wait_until_stopped,
+    supervisor::LOG_FILE,
+};
 use crate::{
     config::{Overrides, Settings},
     frontend::{foreground::run::run_with_metrics, output::Output},

@@ -3,7 +3,7 @@
 use neblo_behaviour::net::{Address, ListenOptions, Listener, Pause};
 
 use super::*;
-use crate::model::ExposeRequest;
+use crate::model::{ExposeRequest, GetOptions};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -54,5 +54,69 @@ fn a_listener_returns_with_its_node_and_a_lost_port_says_that_it_waits() {
             assert_eq!(status.waits.concat().contains("8080: it returns at a random time before"), were_all_off);
             assert_eq!(status.publications, 0, "neither is a file");
         }
+    });
+}
+
+/// Five friends whose nodes can be started again. Number 0 is the founder.
+struct Friends<'a> {
+    net: &'a Testnet,
+    dir: tempfile::TempDir,
+    machines: [Machine; 5],
+    codes: Vec<Option<String>>,
+}
+
+impl<'a> Friends<'a> {
+    async fn found(net: &'a Testnet) -> (Self, Vec<Files>) {
+        let machines = [(); 5].map(|()| net.add_machine());
+        let mut friends = Self { net, dir: tempfile::tempdir().unwrap(), machines, codes: vec![None] };
+        let mut nodes = vec![friends.start(0).await];
+        for number in 1..5 {
+            friends.codes.push(Some(nodes[0].invite().await.unwrap()));
+            nodes.push(friends.start(number).await);
+        }
+        (friends, nodes)
+    }
+
+    async fn start(&self, number: usize) -> Files {
+        let data = self.dir.path().join(number.to_string());
+        start_member(self.net, &self.machines[number], &data, self.codes[number].as_deref()).await
+    }
+}
+
+#[test]
+fn the_third_to_return_brings_its_port_back_although_the_others_follow_at_once() {
+    neblo_testing::run(async |net| {
+        let (friends, nodes) = Friends::found(&net).await;
+        nodes[2].handle().ready().await.unwrap();
+        let request = ExposeRequest { to: "8080".into(), allow_weak: false };
+        let exposed = nodes[2].node().service().tunnels.expose(request.into()).await.unwrap();
+        futures::future::join_all(nodes.into_iter().map(Files::leave)).await;
+
+        let first = [friends.start(0).await, friends.start(1).await];
+        net.advance(MINUTE).await;
+        let third = friends.start(2).await;
+        third.handle().watch().await.unwrap().wait_for(|snapshot| snapshot.members.len() == 3).await.unwrap();
+        let _last = futures::join!(friends.start(3), friends.start(4));
+        net.advance(3 * MINUTE).await;
+        first[1].handle().dial(&exposed.address.parse().unwrap()).await.unwrap();
+    });
+}
+
+#[test]
+fn a_download_that_has_waited_for_an_hour_notices_its_publisher_within_a_minute() {
+    neblo_testing::run(async |net| {
+        let (friends, mut nodes) = Friends::found(&net).await;
+        let (source, output) = (friends.dir.path().join("notes.txt"), friends.dir.path().join("fetched.txt"));
+        fs::write(&source, "calm").unwrap();
+        let publisher = nodes.pop().unwrap();
+        let target = publisher.publish(&source).await.unwrap();
+        publisher.leave().await;
+        let options = GetOptions { target, output: output.display().to_string(), waits: true, ..GetOptions::default() };
+        let (events, _reader) = tokio::sync::mpsc::channel(1_024);
+        nodes[1].node().service().downloads.get(options, events).await.unwrap_err();
+
+        net.advance(61 * MINUTE).await;
+        let _publisher = friends.start(4).await;
+        assert!(net.wait_until(async || output.exists()).await < MINUTE);
     });
 }

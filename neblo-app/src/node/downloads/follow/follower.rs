@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::join;
 use neblo_behaviour::protocol::backoff::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -25,8 +26,8 @@ use crate::{
     },
 };
 
-/// Pauses between looks. They begin again after each version, because more changes often follow. Publishers look at their files once a
-/// minute.
+/// Pauses between lookups, without a whole catalogue. They begin again after each version, because more changes often follow. Publishers
+/// look at their files once a minute.
 const PAUSE: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(60) };
 /// Pauses before a version is tried again whose publisher has answered. Each try fetches its list of files.
 const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(600) };
@@ -136,15 +137,23 @@ impl Downloads {
             course.checked = follow.fetched;
             self.node.wait_after_start().await;
         }
+        let mut changes = self.node.catalogue.watch();
         loop {
+            changes.mark_unchanged();
             let looked = self.look_for_version(course, &link, follower).await;
+            let has_failed = looked.is_err() || course.failed.is_some();
             // The reason why a version has failed stays.
             if looked.is_err() || course.failed.is_none() {
                 self.judge(course.row, follower, looked).await?;
             }
-            // Leaders must not recognise this node by its rhythm.
-            let pause = PAUSE.after(course.looks);
-            let pause = self.node.clock().sleep(rand::random_range(pause / 2..=pause));
+            // The random pauses protect anonymity. Leaders must not recognise this node by its rhythm.
+            let [shortest, longest] =
+                [PAUSE.first, PAUSE.after(course.looks)].map(|pause| rand::random_range(pause / 2..=pause));
+            let pause = async {
+                let clock = self.node.clock();
+                let news = join(clock.sleep(shortest), self.node.catalogue.wait_for_news(&mut changes, longest));
+                let _is_retry_due = clock.timeout(if has_failed { longest } else { Duration::MAX }, news).await;
+            };
             course.looks = course.looks.saturating_add(1);
             let Some(attempt) = &mut course.attempt else {
                 pause.await;

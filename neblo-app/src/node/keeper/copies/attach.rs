@@ -175,7 +175,9 @@ impl Copies {
         }
         if has_copies {
             // A disk that is read-only still serves.
-            let _is_read_only = self.save_label(folder);
+            if let Err(error) = self.save_label(folder) {
+                tracing::debug!(target: "neblo", %error, "cannot label the folder of the copies");
+            }
             self.tidy(false);
             let _is_read_only = sync_all_below(&folder.0);
         }

@@ -17,8 +17,6 @@ use crate::{
 
 /// Days before its expiry at which a row gets a new key.
 const RENEWAL_DAYS: u32 = 7;
-/// Interval at which the node looks whether a leader has that.
-const KEY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a row that got no offer. The cause lies in the saved publication, so it rarely goes away.
 const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(600);
 
@@ -65,7 +63,7 @@ impl Step<'_> {
             self.actions.push(Action::DropOffers { except: Some(secret_key) });
         }
         let (secret_key, expiry_day) = match (row, new_day) {
-            (_, Some(_)) if self.record.new_key.is_some() => return self.wake_at(self.at.now + KEY_POLL_INTERVAL),
+            (_, Some(_)) if self.record.new_key.is_some() => return,
             // The old offer stays meanwhile, so that searches always find one.
             (_, Some(day)) => *self.record.new_key.insert((self.rng.random(), day)),
             // The saved key belongs to the publication itself, which returns if the user reverts the change.

@@ -31,14 +31,14 @@ pub(super) async fn send(url: &Url, soap: Option<(String, String)>) -> Result<St
     };
     let request = request.map_err(|_| Refusal::Malformed)?;
     let at = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
-    let (reader, writer) = TcpStream::connect(at).await.map_err(|_| Refusal::NoAnswer)?.into_split();
+    let (reader, writer) = TcpStream::connect(at).await.map_err(explain_silence)?.into_split();
     let socket = TokioIo::new(tokio::io::join(reader, Respelled(writer)));
     let mut client = http1::Builder::new();
     // Some routers compare the names of headers letter by letter.
     let handshake = client.title_case_headers(true).ignore_invalid_headers_in_responses(true).handshake(socket);
-    let (mut sender, connection) = handshake.await.map_err(|_| Refusal::NoAnswer)?;
+    let (mut sender, connection) = handshake.await.map_err(explain_silence)?;
     let mut answer = pin!(async {
-        let response = sender.send_request(request).await.map_err(|_| Refusal::NoAnswer)?;
+        let response = sender.send_request(request).await.map_err(explain_silence)?;
         let body = Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|_| Refusal::Malformed)?;
         Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
     });
@@ -46,6 +46,11 @@ pub(super) async fn send(url: &Url, soap: Option<(String, String)>) -> Result<St
         answer = &mut answer => answer,
         _ = connection => answer.await,
     }
+}
+
+fn explain_silence(error: impl std::fmt::Display) -> Refusal {
+    tracing::debug!(target: "neblo", %error, "the router does not answer a UPnP request");
+    Refusal::NoAnswer
 }
 
 /// Writes `SOAPAction` as other UPnP clients do. hyper has no option for that spelling, and some routers know no other.

@@ -29,7 +29,10 @@ const REQUEST: &str = "M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\n\
 pub(crate) async fn search(clock: Clock, host: IpAddr, group: SocketAddr, gateway: Option<IpAddr>) -> Option<Service> {
     let gateway = gateway.map(|gateway| SocketAddr::new(gateway, group.port()));
     let IpAddr::V4(host) = host else { return None };
-    let socket = UdpSocket::bind((host, 0)).await.ok()?;
+    let socket = UdpSocket::bind((host, 0))
+        .await
+        .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot search for a router"))
+        .ok()?;
     // Multicast has routes of its own, which may lead to another router. The gateway hears the search in any case.
     let _unsupported = socket2::SockRef::from(&socket).set_multicast_if_v4(&host);
     let (mut timer, mut sent, mut packet) = (clock.interval(PACKET_EVERY), 0, [0; 1500]);

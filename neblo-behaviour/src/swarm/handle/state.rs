@@ -1,30 +1,17 @@
 //! Tells a program how its node is doing.
 
 use std::fmt;
-use std::pin::Pin;
-use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
 
-use futures::stream::{BoxStream, unfold};
-use futures::{Stream, StreamExt};
-use tokio::sync::watch;
-
-use super::Handle;
 use super::ready::find_missing;
 use crate::protocol::interface::{Details, Failure, Obstacle, Status};
 
-/// Time after a sleep for which a node counts as behind. By then it has noticed that the others have gone on without it.
-const BEHIND_AFTER_SLEEP: Duration = Duration::from_secs(5);
-/// Interval of checks while a node catches up, because no event tells the end of that.
-const CATCH_UP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How a node is doing. [`Handle::states`] yields it. As text, it says what is missing, and what helps.
+/// How a node is doing. [`Handle::states`](super::Handle::states) yields it. As text, it says what is missing, and what helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum State {
     /// The node is finding members or building its paths. It briefly returns to this state when a relay or leader leaves.
     Joining,
-    /// Too few are online to hide it. With [weak anonymity](Handle::with_weak_anonymity), it is alone.
+    /// Too few are online to hide it. With [weak anonymity](super::Handle::with_weak_anonymity), it is alone.
     #[non_exhaustive]
     TooFewPeople {
         /// People who are online, with this node's user. All computers behind one of the founder's codes count as one.
@@ -65,7 +52,7 @@ pub enum State {
 }
 
 impl State {
-    fn derive(status: &Status, details: &Details, allow_weak: bool, has_just_woken: bool) -> Self {
+    pub(super) fn derive(status: &Status, details: &Details, allow_weak: bool, has_just_woken: bool) -> Self {
         let people = details.people.unwrap_or(status.members.max(status.anonymity_set)).max(1);
         match find_missing(status, details, allow_weak) {
             Some(Failure::Removed) => Self::Removed,
@@ -108,75 +95,5 @@ impl fmt::Display for State {
             }
             Self::Misconfigured { reason } => write!(f, "misconfigured: {reason}"),
         }
-    }
-}
-
-impl Handle {
-    /// Returns the node's [`State`] now, and then each change. A slow reader gets only the latest. The stream ends with the node.
-    ///
-    /// ```
-    /// use futures::StreamExt;
-    /// use neblo_behaviour::State;
-    ///
-    /// # neblo_testing::run(async |net| {
-    /// # let members = net.start_circle(4).await;
-    /// # let neblo = members[1].handle();
-    /// let mut states = neblo.states();
-    /// while let Some(state) = states.next().await {
-    ///     println!("{state}");
-    ///     if let State::Ready { people, .. } = state {
-    ///         assert_eq!(people, 4);
-    ///         break;
-    ///     }
-    /// }
-    /// # });
-    /// ```
-    ///
-    /// A member that vanishes without a word counts until the leader notices that, which takes some seconds.
-    pub fn states(&self) -> States {
-        let changes = self.shared.state_changes.subscribe();
-        let next = async |(handle, mut changes, last): (Self, watch::Receiver<Option<Instant>>, Option<State>)| loop {
-            let woke_at = *changes.borrow_and_update();
-            match handle.read_state(woke_at).await {
-                // The node may have noticed its sleep while it answered.
-                Ok(_) if *changes.borrow() != woke_at => {}
-                Ok(state) if Some(state) != last => return Some((state, (handle, changes, Some(state)))),
-                Err(Failure::Closed) => return None,
-                Ok(State::CatchingUp) | Err(_) => handle.clock().sleep(CATCH_UP_CHECK_INTERVAL).await,
-                Ok(_) => changes.changed().await.ok()?,
-            }
-        };
-        States(unfold((self.clone(), changes, None), next).fuse().boxed().into())
-    }
-
-    async fn read_state(&self, woke_at: Option<Instant>) -> Result<State, Failure> {
-        Ok(self.derive_state(&self.status().await?, &self.details().await?, woke_at))
-    }
-
-    /// Returns the state that follows from these facts. `woke_at` is the end of the machine's last sleep.
-    pub(in crate::swarm) fn derive_state(&self, status: &Status, details: &Details, woke_at: Option<Instant>) -> State {
-        let has_just_woken = woke_at.is_some_and(|at| self.clock().elapsed(at) < BEHIND_AFTER_SLEEP);
-        State::derive(status, details, self.allow_weak, has_just_woken)
-    }
-}
-
-/// A stream of [`State`]s. [`Handle::states`] returns it.
-#[must_use = "a stream does nothing unless it is polled"]
-pub struct States(
-    /// The lock only makes it `Sync`.
-    parking_lot::Mutex<BoxStream<'static, State>>,
-);
-
-impl Stream for States {
-    type Item = State;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<State>> {
-        self.0.get_mut().poll_next_unpin(cx)
-    }
-}
-
-impl fmt::Debug for States {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("States").finish_non_exhaustive()
     }
 }

@@ -1,0 +1,76 @@
+//! Publishes the node's facts to those who [watch](crate::Handle::watch) it. Without a watcher, it reads none.
+
+use std::time::{Duration, Instant};
+
+use futures::channel::oneshot;
+use tokio::sync::watch;
+
+use super::Behaviour;
+use crate::protocol::interface::Failure;
+use crate::swarm::handle::{Facts, Sleeps};
+
+/// Time after a sleep for which a node counts as behind. By then it has noticed that the others have gone on without it.
+const BEHIND_AFTER_SLEEP: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Watchers {
+    sender: Option<watch::Sender<Facts>>,
+    /// New watchers. Each poll reads a limited number of requests, and answers these.
+    pub(super) waiting: Vec<oneshot::Sender<Result<watch::Receiver<Facts>, Failure>>>,
+    /// Whether the facts may differ from the published ones.
+    pub(super) is_stale: bool,
+    time_asleep: Duration,
+    /// When the machine has woken, for as long as the node counts as behind.
+    woke_at: Option<Instant>,
+    /// Stands for the status of a node whose inputs a script answers.
+    #[cfg(test)]
+    scripted_status: Option<crate::protocol::interface::Status>,
+}
+
+impl Watchers {
+    pub(super) fn record_sleep(&mut self, slept: Duration, now: Instant) {
+        self.time_asleep = self.time_asleep.saturating_add(slept);
+        self.woke_at = Some(now);
+        self.is_stale = true;
+    }
+
+    pub(super) fn has_just_woken(&self) -> bool {
+        self.woke_at.is_some()
+    }
+}
+
+impl Behaviour {
+    pub(super) fn read_facts(&self) -> Facts {
+        let sleeps = Sleeps { total: self.watchers.time_asleep, has_just_woken: self.watchers.has_just_woken() };
+        let offer_answers = self.shared.offers.lock().count_answers();
+        let status = self.node.status();
+        #[cfg(test)]
+        let status = self.watchers.scripted_status.clone().unwrap_or(status);
+        Facts::new(status, &self.details(), sleeps, offer_answers)
+    }
+
+    #[cfg(test)]
+    pub(in crate::swarm) fn script_status(&mut self, status: crate::protocol::interface::Status) {
+        self.watchers.scripted_status = Some(status);
+    }
+
+    pub(super) fn publish_facts(&mut self) {
+        let clock = &self.shared.clock;
+        if self.watchers.woke_at.take_if(|woke_at| clock.elapsed(*woke_at) >= BEHIND_AFTER_SLEEP).is_some() {
+            self.watchers.is_stale = true;
+        }
+        let is_watched = self.watchers.sender.as_ref().is_some_and(|sender| !sender.is_closed());
+        if self.watchers.waiting.is_empty() && !(is_watched && self.watchers.is_stale) {
+            return;
+        }
+        let facts = self.read_facts();
+        self.watchers.is_stale = false;
+        let sender = self.watchers.sender.get_or_insert_with(|| watch::Sender::new(facts.clone()));
+        if *sender.borrow() != facts {
+            sender.send_replace(facts);
+        }
+        for reply in self.watchers.waiting.drain(..) {
+            let _has_gone = reply.send(Ok(sender.subscribe()));
+        }
+    }
+}
