@@ -57,8 +57,9 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
         index(host);
     }
     let members = members_with_paths(&hosts).await;
-    let (publisher, home) = members[0];
-    let (requester, _) = *members.iter().find(|(_, subgroup)| *subgroup != home).expect("two subgroups");
+    // The first members are the candidates for leader. One that takes over publishes in another subgroup, and its hit is stale then.
+    let (publisher, home) = *members.last().unwrap();
+    let (requester, _) = *members.iter().rfind(|(_, subgroup)| *subgroup != home).expect("two subgroups");
 
     let announcement = Announcement { secret: [9; 32], payload: b"a red canary".to_vec(), expiry_day: 40_000 };
     let publication = in_time(hosts[publisher].announce(announcement, true)).await.unwrap();
@@ -83,7 +84,10 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
         stream.write_all(&sent).await.unwrap();
         stream.close().await.unwrap();
     });
-    let mut stream = in_time(hosts[requester].connect(&hits[0], true)).await.unwrap();
+    let opened = in_time(hosts[requester].connect(&hits[0], true)).await;
+    let statuses = futures::future::join_all(hosts.iter().map(Handle::status)).await;
+    let mut stream = opened
+        .unwrap_or_else(|failure| panic!("{failure:?} from {requester} to {publisher} in {home:?}: {statuses:#?}"));
     stream.write_all(b"all of it").await.unwrap();
     stream.close().await.unwrap();
     let mut got = Vec::new();

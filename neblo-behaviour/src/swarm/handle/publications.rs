@@ -119,7 +119,7 @@ impl Handle {
     /// # Errors
     ///
     /// - [`StreamRefused`](Failure::StreamRefused): a relay or the publisher refused the stream.
-    /// - [`Gone`](Failure::Gone): the publication was withdrawn.
+    /// - [`Gone`](Failure::Gone): the publication was withdrawn, or its publisher is away or in another subgroup now. Search again then.
     /// - [`TooWeak`](Failure::TooWeak), [`NoPath`](Failure::NoPath): this node has no anonymous path.
     /// - [`TimedOut`](Failure::TimedOut): the stream did not open within 20 s.
     pub async fn connect(&self, hit: &Hit, allow_weak: bool) -> Result<AnonymousStream, Failure> {
