@@ -285,7 +285,8 @@ impl Files {
         &self.handle
     }
 
-    /// Returns the node. Its [`Service`](crate::node::Service) does everything that the program `neblo` does.
+    /// Returns the node. Its [`Service`](crate::node::Service) has further calls of the program `neblo`.
+    /// Those for keepers, following and tokens are private.
     pub fn node(&self) -> &Node {
         &self.node
     }

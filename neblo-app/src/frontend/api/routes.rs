@@ -101,7 +101,7 @@ routes! {
 
     get "/v1/tokens" programs::list_tokens: "Lists the tokens of programs",
     post "/v1/tokens" programs::grant: "Makes a token, and opens the port for tokens",
-    post "/v1/tokens/revoke" programs::revoke: "Takes a token back. The port closes with the last one",
+    post "/v1/tokens/revoke" programs::revoke: "Takes a token back. The port stays open after the last one",
 
     get "/v1/publications" publications: "Lists the publications",
     post "/v1/publish" publish: "Publishes a file or folder",
