@@ -21,6 +21,8 @@ const RETRY: Backoff = Backoff { first: Duration::from_secs(2), longest: Duratio
 const USEFUL_BYTES: u64 = 512 * 1024;
 /// Waiting time that shows the speed of a source.
 const SAMPLE_TIME: Duration = Duration::from_secs(5);
+/// The same before a trial of the publisher. Streams share a slow relay unevenly, so each has seconds in which it gets little.
+const TRIAL_SAMPLE_TIME: Duration = Duration::from_secs(10);
 /// A download tries the publisher if it would take longer than this from the keeper. A trial costs it up to a tenth of that.
 const TRIAL_FROM_SECONDS: u64 = 40;
 /// A shorter download tries it too if it gets fewer bytes in a second.
@@ -111,9 +113,12 @@ impl Sample {
         self.waited = self.waited.saturating_add(more.waited);
     }
 
-    /// Returns the bytes in a second, and begins again, once it is long enough.
-    fn take_rate(&mut self) -> Option<u64> {
-        let Self { bytes, waited } = (self.waited >= SAMPLE_TIME).then(|| std::mem::take(self))?;
+    /// Returns the bytes in a second, and begins again, once the download has waited for `least`.
+    fn take_rate(&mut self, least: Duration) -> Option<u64> {
+        if self.waited < least {
+            return None;
+        }
+        let Self { bytes, waited } = std::mem::take(self);
         Some((bytes as f64 / waited.as_secs_f64()) as u64)
     }
 }
@@ -247,7 +252,8 @@ impl SourceChoice {
 
     /// Decides about a running stream. The download still needs `remaining` bytes.
     pub(super) fn review(&mut self, offers: &Offers, remaining: u64, now: Instant) -> Step {
-        let rate = self.sample.take_rate();
+        let precedes_trial = self.find_keeper().is_some() && self.publisher_rate.is_none();
+        let rate = self.sample.take_rate(if precedes_trial { TRIAL_SAMPLE_TIME } else { SAMPLE_TIME });
         let takes_longer = |seconds: u64, rate: u64| remaining > rate.saturating_mul(seconds);
         if let Some(keeper) = self.find_keeper() {
             let Some(rate) =

@@ -45,7 +45,7 @@ impl Download {
 
     fn run(&mut self, rate: u64, remaining: u64) -> Step {
         self.now += RETRY.longest;
-        self.choice.record_sample(Sample { bytes: rate * SAMPLE_TIME.as_secs(), waited: SAMPLE_TIME });
+        self.choice.record_sample(Sample { bytes: rate * TRIAL_SAMPLE_TIME.as_secs(), waited: TRIAL_SAMPLE_TIME });
         self.choice.review(&self.offers, remaining, self.now)
     }
 
@@ -106,6 +106,15 @@ fn a_download_that_has_caught_up_with_its_keeper_leaves_the_publishers_path_alon
     assert_eq!(download.choose(), Source::Publisher);
 
     assert_eq!(Download::begin().run(rate, 10 * MB), Step::Move, "no claim keeps a download for minutes");
+}
+
+#[test]
+fn a_few_seconds_with_little_data_start_no_trial() {
+    let mut download = Download::begin();
+    for bytes in [0, MB] {
+        download.choice.record_sample(Sample { bytes, waited: SAMPLE_TIME });
+        assert_eq!(download.choice.review(&download.offers, 3 * MB, download.now), Step::Stay);
+    }
 }
 
 #[test]
