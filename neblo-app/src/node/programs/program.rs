@@ -22,7 +22,7 @@ pub(super) struct Environment {
     pub(super) network: String,
     pub(super) rates: Rates,
     pub(super) quotas: Quotas,
-    /// Changes whenever a listener has given up its name.
+    /// Changes whenever a listener has released its name.
     pub(super) freed_names: tokio::sync::watch::Sender<()>,
 }
 

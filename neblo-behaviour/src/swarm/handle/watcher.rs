@@ -29,7 +29,7 @@ pub struct Snapshot {
     pub time_asleep: Duration,
 }
 
-/// What the binding knows about the machine's sleeps.
+/// The machine's sleeps so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sleeps {
     pub(crate) total: Duration,
