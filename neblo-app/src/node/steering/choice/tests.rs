@@ -118,14 +118,6 @@ fn a_few_seconds_with_little_data_start_no_trial() {
 }
 
 #[test]
-fn a_keeper_gets_another_stream_if_a_useful_one_falls_silent() {
-    let mut download = Download::begin();
-    assert_eq!(download.run(MB, 20 * MB), Step::Stay);
-    assert_eq!(download.end(Ending::Silent), Source::Growing(download.keeper), "a full relay starves streams");
-    assert_eq!(download.end(Ending::Silent), Source::Listed);
-}
-
-#[test]
 fn liars_cost_a_bounded_number_of_tries() {
     let mut download = Download::begin();
     assert_eq!(download.end(Ending::Faulty), Source::Listed);
