@@ -252,7 +252,9 @@ impl SourceChoice {
 
     /// Decides about a running stream. The download still needs `remaining` bytes.
     pub(super) fn review(&mut self, offers: &Offers, remaining: u64, now: Instant) -> Step {
-        let precedes_trial = self.find_keeper().is_some() && self.publisher_rate.is_none();
+        // No relay explains so few bytes, so the short sample is enough for them.
+        let is_starved = self.sample.bytes < TRICKLE_RATE / PATIENCE * SAMPLE_TIME.as_secs();
+        let precedes_trial = self.find_keeper().is_some() && self.publisher_rate.is_none() && !is_starved;
         let rate = self.sample.take_rate(if precedes_trial { TRIAL_SAMPLE_TIME } else { SAMPLE_TIME });
         let takes_longer = |seconds: u64, rate: u64| remaining > rate.saturating_mul(seconds);
         if let Some(keeper) = self.find_keeper() {

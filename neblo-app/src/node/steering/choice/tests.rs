@@ -111,7 +111,7 @@ fn a_download_that_has_caught_up_with_its_keeper_leaves_the_publishers_path_alon
 #[test]
 fn a_few_seconds_with_little_data_start_no_trial() {
     let mut download = Download::begin();
-    for bytes in [0, MB] {
+    for bytes in [MB / 10, MB] {
         download.choice.record_sample(Sample { bytes, waited: SAMPLE_TIME });
         assert_eq!(download.choice.review(&download.offers, 3 * MB, download.now), Step::Stay);
     }
