@@ -1,9 +1,10 @@
 //! The node's catalogue, where handles can read it without waiting for the behaviour.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use crate::address::OverlayAddr;
 use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
@@ -51,7 +52,7 @@ pub(crate) struct CatalogueCopy {
     pub(crate) version: u64,
     listeners: BTreeMap<u64, Listener>,
     /// Wakes the searches that wait for a row.
-    pub(crate) changes: watch::Sender<()>,
+    pub(crate) changes: Arc<Notify>,
     is_closed: bool,
 }
 
@@ -90,7 +91,7 @@ impl CatalogueCopy {
 
     pub(crate) fn set_caught_up(&mut self, is_caught_up: bool) {
         self.is_caught_up = is_caught_up;
-        self.changes.send_replace(());
+        self.changes.notify_waiters();
     }
 
     /// Ends all listeners, also future ones.
@@ -100,7 +101,7 @@ impl CatalogueCopy {
     }
 
     fn wake(&mut self) {
-        self.changes.send_replace(());
+        self.changes.notify_waiters();
         self.listeners.values_mut().filter_map(|listener| listener.waker.take()).for_each(Waker::wake);
     }
 

@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
+use tokio::sync::Notify;
 
 use crate::address::OverlayAddr;
 use crate::budget::MemoryBudget;
@@ -81,6 +82,8 @@ pub(crate) struct Shared {
     /// The ports of the module `net`. Each lives as long as its listener or one of its connections.
     pub(crate) ports: Mutex<BTreeMap<PublicationId, Weak<dyn Any + Send + Sync>>>,
     pub(crate) connections: OpenConnections,
+    /// Wakes the watchers before their channel does. That takes a random order, which no seed would repeat.
+    pub(crate) wake_order: Arc<Notify>,
     /// When the node's time was 0.
     start: Instant,
     /// Makes the random choices of handles.
@@ -122,6 +125,7 @@ impl Shared {
             budget: config.budget.clone().unwrap_or_default(),
             ports: Mutex::default(),
             connections: OpenConnections::default(),
+            wake_order: Arc::default(),
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),

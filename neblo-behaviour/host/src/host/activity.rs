@@ -1,9 +1,10 @@
 //! Wakes the tasks that look after a node when its connections, addresses, paths or members change.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::Clock;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Time after a change for which the host checks its timers each second. The longest wait that a change starts is 20 s.
 const SETTLES_WITHIN: Duration = Duration::from_secs(25);
@@ -28,6 +29,7 @@ impl Activity {
 #[derive(Debug)]
 pub struct ActivityWatch {
     pub(super) activity: watch::Receiver<Activity>,
+    pub(super) wake_order: Arc<Notify>,
     pub(super) clock: Clock,
 }
 
@@ -36,7 +38,13 @@ impl ActivityWatch {
     ///
     /// Returns false if the host is gone.
     pub async fn wait_for_change(&mut self) -> bool {
-        self.activity.changed().await.is_ok()
+        loop {
+            tokio::select! {
+                biased;
+                changed = self.activity.changed() => return changed.is_ok(),
+                () = self.wake_order.notified() => {}
+            }
+        }
     }
 
     /// Waits for `interval` if a connection, an address, a path or the member list has changed lately.

@@ -49,7 +49,7 @@ impl Host {
         let relays: BTreeSet<_> = self.relays().iter().filter_map(find_peer).collect();
         let known = self.list_targets().into_iter().rev().filter_map(|address| Some((find_peer(&address)?, address)));
         self.0.shared.lock().reunited.extend(known.filter(|(peer, _)| relays.contains(peer)));
-        self.0.shared.activity.send_modify(|_| {});
+        self.0.shared.publish_activity(|_| {});
     }
 
     async fn redial_friends(&self, recheck: Recheck) {

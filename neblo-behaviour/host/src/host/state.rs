@@ -9,7 +9,7 @@ use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::is_loopback;
 use neblo_behaviour::swarm::address_policy::Facts;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::activity::{Activity, ActivityWatch};
@@ -121,6 +121,8 @@ pub(super) struct Shared {
     storage: Weak<HeldStorage>,
     pub(super) monitor: NetworkMonitor,
     pub(super) activity: watch::Sender<Activity>,
+    /// Wakes the watchers before that channel does. It takes a random order, which no seed would repeat.
+    wake_order: Arc<Notify>,
     pub(super) clock: Clock,
 }
 
@@ -133,11 +135,20 @@ impl Shared {
         clock: Clock,
     ) -> Self {
         let activity = watch::Sender::new(Activity { changed_at: clock.now(), sleeps: 0 });
-        Self { state: state.into(), saved: saved.into(), storage, monitor, activity, clock }
+        Self { state: state.into(), saved: saved.into(), storage, monitor, activity, wake_order: Arc::default(), clock }
     }
 
     pub(super) fn watch_activity(&self) -> ActivityWatch {
-        ActivityWatch { activity: self.activity.subscribe(), clock: self.clock.clone() }
+        ActivityWatch {
+            activity: self.activity.subscribe(),
+            wake_order: self.wake_order.clone(),
+            clock: self.clock.clone(),
+        }
+    }
+
+    pub(super) fn publish_activity(&self, change: impl FnOnce(&mut Activity)) {
+        self.wake_order.notify_waiters();
+        self.activity.send_modify(change);
     }
 
     pub(super) async fn look_up_names(&self, addresses: &[Multiaddr]) -> Vec<Multiaddr> {

@@ -140,7 +140,7 @@ pub(super) async fn run_swarm(
         }
         if has_changed || has_slept || has_reach_changed || now >= published_at + LONGEST_REST {
             published_at = now;
-            shared.activity.send_replace(activity);
+            shared.publish_activity(|published| *published = activity);
         }
         is_idle = activity.is_settled(now) && reach.is_idle() && !has_backlog(swarm);
         if is_idle {

@@ -67,6 +67,7 @@ impl Behaviour {
         self.watchers.is_stale = false;
         let sender = self.watchers.sender.get_or_insert_with(|| watch::Sender::new(facts.clone()));
         if *sender.borrow() != facts {
+            self.shared.wake_order.notify_waiters();
             sender.send_replace(facts);
         }
         for reply in self.watchers.waiting.drain(..) {

@@ -70,8 +70,9 @@ impl Handle {
     pub(super) async fn search_catalogue(&self, filter: &RowFilter, window: Duration) -> (Vec<Hit>, CatalogueState) {
         let began = self.clock().now();
         let mut searched = None;
-        let mut changes = self.shared.catalogue.lock().changes.subscribe();
+        let changes = self.shared.catalogue.lock().changes.clone();
         loop {
+            let changed = changes.notified();
             let searched_at = self.clock().now();
             let (hits, state) = {
                 let copy = self.shared.catalogue.lock();
@@ -88,8 +89,7 @@ impl Handle {
             if !hits.is_empty() || self.clock().elapsed(began) >= patience {
                 return (hits, state);
             }
-            let _is_late =
-                self.clock().timeout(patience.saturating_sub(self.clock().elapsed(began)), changes.changed()).await;
+            let _is_late = self.clock().timeout(patience.saturating_sub(self.clock().elapsed(began)), changed).await;
             self.clock().sleep_until(searched_at + SEARCH_PAUSE).await;
         }
     }

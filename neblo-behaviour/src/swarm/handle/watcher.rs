@@ -1,15 +1,17 @@
 //! The node's state as one value that tasks can wait on. The behaviour publishes it while anybody watches.
 
 use std::fmt;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use futures::future::select;
 use futures::stream::{BoxStream, unfold};
 use futures::{SinkExt, Stream, StreamExt};
 use libp2p_identity::PeerId;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::ready::find_missing;
 use super::{Handle, Request, State};
@@ -82,6 +84,7 @@ impl Facts {
 #[derive(Clone, Debug)]
 pub struct Watcher {
     facts: watch::Receiver<Facts>,
+    wake_order: Arc<Notify>,
     allow_weak: bool,
 }
 
@@ -100,7 +103,13 @@ impl Watcher {
     ///
     /// [`Closed`](Failure::Closed): the node has stopped.
     pub async fn changed(&mut self) -> Result<(), Failure> {
-        self.facts.changed().await.map_err(|_| Failure::Closed)
+        let in_order = async {
+            loop {
+                self.wake_order.notified().await;
+            }
+        };
+        let (changed, _) = select(pin!(self.facts.changed()), pin!(in_order)).await.factor_first();
+        changed.map_err(|_| Failure::Closed)
     }
 
     /// Returns the first snapshot that meets a condition. That may be the present one.
@@ -144,7 +153,7 @@ impl Handle {
     pub async fn watch(&self) -> Result<Watcher, Failure> {
         let (reply, answer) = oneshot::channel();
         self.submit(Request::Watch(reply)).await?;
-        Ok(Watcher { facts: self.wait_briefly(answer).await?, allow_weak: self.allow_weak })
+        Ok(self.create_watcher(self.wait_briefly(answer).await?))
     }
 
     /// Returns the node's [`State`] now, and then each change. A slow reader gets only the latest. The stream ends with the node.
@@ -184,7 +193,11 @@ impl Handle {
     async fn watch_once_polled(&self) -> Option<Watcher> {
         let (reply, answer) = oneshot::channel();
         self.commands.clone().send(Request::Watch(reply)).await.ok()?;
-        Some(Watcher { facts: answer.await.ok()?.ok()?, allow_weak: self.allow_weak })
+        Some(self.create_watcher(answer.await.ok()?.ok()?))
+    }
+
+    fn create_watcher(&self, facts: watch::Receiver<Facts>) -> Watcher {
+        Watcher { facts, wake_order: self.shared.wake_order.clone(), allow_weak: self.allow_weak }
     }
 }
 
