@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::StreamExt;
 use neblo_behaviour::Failure;
 
 use super::Context;
@@ -103,7 +102,7 @@ impl Context {
                 (fewest, since) = (moving.len(), clock.now());
             }
             let deadline = (since + PROGRESS_WITHIN).min(began + LONGEST_WAIT);
-            if clock.now() >= deadline || clock.timeout_at(deadline, progress.next()).await.is_err() {
+            if clock.now() >= deadline || clock.timeout_at(deadline, progress.wait_for_change()).await.is_err() {
                 return;
             }
         }

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::stream::{BoxStream, StreamExt, select_all, unfold};
-use neblo_behaviour::swarm::{Announcement, Offer, OfferState};
+use neblo_behaviour::swarm::{Announcement, Offer, OfferState, Watcher};
 use rand::seq::IteratorRandom;
 use tokio::sync::watch;
 
-use super::Context;
+use super::{Context, Keepers, comeback::Attendance};
 use crate::{
     formats::metadata::{
         lease::{LeaseId, choose_last_day},
@@ -54,8 +53,26 @@ impl RevocationOffers {
     }
 }
 
-fn stream_changes<T: Send + Sync + 'static>(receiver: watch::Receiver<T>) -> BoxStream<'static, ()> {
-    unfold(receiver, async |mut receiver| receiver.changed().await.ok().map(|()| ((), receiver))).boxed()
+/// Tells when a revocation may have got further, or has another reason to wait.
+pub(super) struct RevocationWatch {
+    node: Watcher,
+    posts: watch::Receiver<()>,
+    keepers: watch::Receiver<Keepers>,
+    attendance: watch::Receiver<Attendance>,
+    has_too_few: watch::Receiver<bool>,
+}
+
+impl RevocationWatch {
+    pub(super) async fn wait_for_change(&mut self) {
+        tokio::select! {
+            biased;
+            Ok(()) = self.node.changed() => {}
+            _ = self.posts.changed() => {}
+            _ = self.keepers.changed() => {}
+            _ = self.attendance.changed() => {}
+            _ = self.has_too_few.changed() => {}
+        }
+    }
 }
 
 impl Context {
@@ -153,18 +170,14 @@ impl Context {
         self.batch_revocations.notify_watchers();
     }
 
-    /// Returns a stream that yields whenever a revocation may have got further, or has another reason to wait.
-    pub(super) fn watch_revocations(&self) -> BoxStream<'static, ()> {
-        let watcher =
-            unfold(self.watcher.clone(), async |mut watcher| watcher.changed().await.ok().map(|()| ((), watcher)));
-        let streams = [
-            watcher.boxed(),
-            stream_changes(self.batch_revocations.watch()),
-            stream_changes(self.keepers.subscribe()),
-            stream_changes(self.attendance.subscribe()),
-            stream_changes(self.has_too_few.subscribe()),
-        ];
-        select_all(streams).boxed()
+    pub(super) fn watch_revocations(&self) -> RevocationWatch {
+        RevocationWatch {
+            node: self.watcher.clone(),
+            posts: self.batch_revocations.watch(),
+            keepers: self.keepers.subscribe(),
+            attendance: self.attendance.subscribe(),
+            has_too_few: self.has_too_few.subscribe(),
+        }
     }
 
     /// Announces revocations until the node stops.
@@ -200,7 +213,7 @@ impl Context {
             if undelivered.is_empty() || clock.now() >= deadline {
                 return undelivered;
             }
-            let _is_late = clock.timeout_at(deadline, progress.next()).await;
+            let _is_late = clock.timeout_at(deadline, progress.wait_for_change()).await;
         }
     }
 

@@ -118,7 +118,7 @@ impl NetworkBehaviour for Behaviour {
                 self.check_deadlines();
             }
             more |= !self.drive();
-            self.publish_facts();
+            self.publish_facts(cx);
             if !self.events.is_empty() {
                 continue;
             }
@@ -134,10 +134,8 @@ impl NetworkBehaviour for Behaviour {
             #[cfg(feature = "metrics")]
             self.copy_node_counters();
             let look_every = choose_check_interval(&self.shared.clock);
-            let has_deadlines = !self.with_deadlines.is_empty()
-                || self.streams.has_undecided()
-                || self.guest.has_deadline(now)
-                || self.watchers.has_just_woken();
+            let has_deadlines =
+                !self.with_deadlines.is_empty() || self.streams.has_undecided() || self.guest.has_deadline(now);
             let is_connected = !self.peers.is_empty();
             self.sleep.set_watching(is_connected);
             if !has_deadlines {
@@ -245,7 +243,7 @@ impl Behaviour {
     fn on_woken(&mut self, slept: Duration) {
         tracing::info!("the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
         self.sleeps = self.sleeps.saturating_add(1);
-        self.watchers.record_sleep(slept, self.shared.clock.now());
+        self.watchers.record_sleep(slept, &self.shared.clock);
         self.end_links_after_sleep();
     }
 

@@ -1,12 +1,15 @@
 //! Publishes the node's facts to those who [watch](crate::Handle::watch) it. Without a watcher, it reads none.
 
-use std::time::{Duration, Instant};
+use std::task::Context;
+use std::time::Duration;
 
+use futures::FutureExt;
 use futures::channel::oneshot;
 use tokio::sync::watch;
 
 use super::Behaviour;
 use crate::protocol::interface::Failure;
+use crate::swarm::clock::{Clock, Sleep};
 use crate::swarm::handle::{Facts, Sleeps};
 
 /// Time after a sleep for which a node counts as behind. By then it has noticed that the others have gone on without it.
@@ -20,28 +23,24 @@ pub(super) struct Watchers {
     /// Whether the facts may differ from the published ones.
     pub(super) is_stale: bool,
     time_asleep: Duration,
-    /// When the machine has woken, for as long as the node counts as behind.
-    woke_at: Option<Instant>,
+    /// Runs while the node counts as behind after a sleep.
+    waking: Option<Sleep>,
     /// Stands for the status of a node whose inputs a script answers.
     #[cfg(test)]
     scripted_status: Option<crate::protocol::interface::Status>,
 }
 
 impl Watchers {
-    pub(super) fn record_sleep(&mut self, slept: Duration, now: Instant) {
+    pub(super) fn record_sleep(&mut self, slept: Duration, clock: &Clock) {
         self.time_asleep = self.time_asleep.saturating_add(slept);
-        self.woke_at = Some(now);
+        self.waking = Some(clock.sleep(BEHIND_AFTER_SLEEP));
         self.is_stale = true;
-    }
-
-    pub(super) fn has_just_woken(&self) -> bool {
-        self.woke_at.is_some()
     }
 }
 
 impl Behaviour {
     pub(super) fn read_facts(&self) -> Facts {
-        let sleeps = Sleeps { total: self.watchers.time_asleep, has_just_woken: self.watchers.has_just_woken() };
+        let sleeps = Sleeps { total: self.watchers.time_asleep, has_just_woken: self.watchers.waking.is_some() };
         let offer_answers = self.shared.offers.lock().count_answers();
         let status = self.node.status();
         #[cfg(test)]
@@ -54,9 +53,8 @@ impl Behaviour {
         self.watchers.scripted_status = Some(status);
     }
 
-    pub(super) fn publish_facts(&mut self) {
-        let clock = &self.shared.clock;
-        if self.watchers.woke_at.take_if(|woke_at| clock.elapsed(*woke_at) >= BEHIND_AFTER_SLEEP).is_some() {
+    pub(super) fn publish_facts(&mut self, cx: &mut Context<'_>) {
+        if self.watchers.waking.take_if(|timer| timer.poll_unpin(cx).is_ready()).is_some() {
             self.watchers.is_stale = true;
         }
         let is_watched = self.watchers.sender.as_ref().is_some_and(|sender| !sender.is_closed());
