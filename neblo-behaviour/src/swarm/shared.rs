@@ -82,7 +82,7 @@ pub(crate) struct Shared {
     /// The ports of the module `net`. Each lives as long as its listener or one of its connections.
     pub(crate) ports: Mutex<BTreeMap<PublicationId, Weak<dyn Any + Send + Sync>>>,
     pub(crate) connections: OpenConnections,
-    /// Wakes the watchers before their channel does. That takes a random order, which no seed would repeat.
+    /// Wakes the watchers before their channel does. The channel's order is random, so no seed would repeat it.
     pub(crate) wake_order: Arc<Notify>,
     /// When the node's time was 0.
     start: Instant,

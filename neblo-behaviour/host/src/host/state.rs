@@ -121,7 +121,7 @@ pub(super) struct Shared {
     storage: Weak<HeldStorage>,
     pub(super) monitor: NetworkMonitor,
     pub(super) activity: watch::Sender<Activity>,
-    /// Wakes the watchers before that channel does. It takes a random order, which no seed would repeat.
+    /// Wakes the watchers before that channel does. The channel's order is random, so no seed would repeat it.
     wake_order: Arc<Notify>,
     pub(super) clock: Clock,
 }

@@ -112,7 +112,7 @@ impl Watcher {
         changed.map_err(|_| Failure::Closed)
     }
 
-    /// Returns the first snapshot that meets a condition. That may be the present one.
+    /// Returns the first snapshot that meets a condition, beginning with the present one.
     ///
     /// # Errors
     ///
