@@ -94,6 +94,7 @@ fn settings(network_hash: &str, clock: &Clock) -> Result<gossipsub::Config, Stri
         };
         config
             .message_id_fn(identify)
+            .heartbeat_initial_delay(OUT_OF_REACH)
             .heartbeat_interval(OUT_OF_REACH)
             .publish_queue_duration(OUT_OF_REACH)
             .forward_queue_duration(OUT_OF_REACH);

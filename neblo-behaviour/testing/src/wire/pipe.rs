@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
+use neblo_behaviour::swarm::clock::TimeSource;
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -18,6 +19,8 @@ use super::{Endpoint, to_link};
 const WINDOW: usize = 1 << 20;
 /// After a stall, a machine reads this much later than its timers expire. That is the worst order for a real one.
 const READ_LAG: Duration = Duration::from_millis(1);
+/// The frame with which Yamux begins. Once it has an answer, it pings again after ten real seconds, and that would reorder events.
+const FIRST_YAMUX_PING: [u8; 12] = [0, 2, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// One end of a connection.
 #[derive(Debug)]
@@ -28,6 +31,8 @@ pub(super) struct Pipe {
     outbound: Arc<Mutex<Direction>>,
     /// Runs until the next bytes arrive, or until a silence has lasted too long.
     timer: Pin<Box<Sleep>>,
+    /// Whether it has yet to drop [`FIRST_YAMUX_PING`]. It does that only in virtual time.
+    drops_ping: bool,
 }
 
 /// Connects two machines.
@@ -37,7 +42,7 @@ pub(super) fn connect(one: &Endpoint, other: &Endpoint) -> (Pipe, Pipe) {
     let back = one.wire.add_direction([other.machine, one.machine], one.clock.read());
     let create = |here: &Endpoint, inbound, outbound| {
         let timer = Box::pin(sleep(Duration::ZERO));
-        Pipe { here: here.clone(), link, inbound, outbound, timer }
+        Pipe { here: here.clone(), link, inbound, outbound, timer, drops_ping: !here.clock.is_system() }
     };
     (create(one, Arc::clone(&back), Arc::clone(&forth)), create(other, forth, back))
 }
@@ -111,7 +116,10 @@ impl AsyncRead for Pipe {
 }
 
 impl AsyncWrite for Pipe {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if std::mem::take(&mut self.drops_ping) && bytes == FIRST_YAMUX_PING {
+            return Poll::Ready(Ok(bytes.len()));
+        }
         let outbound = &mut *self.outbound.lock();
         if outbound.end.is_some() {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
