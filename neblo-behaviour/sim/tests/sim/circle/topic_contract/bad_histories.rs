@@ -33,6 +33,11 @@ fn create_history(broken: Option<Rule>) -> History {
         Some(PostingSucceedsInCalmTimes) => note.calls = vec![create_call(DAY, Err(Failure::TimedOut))],
         Some(WithdrawingSucceedsInCalmTimes) => note.withdrawals.push(create_call(DUE + 1, Err(Failure::TimedOut))),
         Some(APostAppears) => sightings.clear(),
+        Some(APlainPostAppearsAtOnce) => note.calls[0].is_for_batch = false,
+        Some(APostForLaterAppearsWithItsBatch) => {
+            history.attended_batches.insert(DUE);
+            sightings[0].at += DAY;
+        }
         Some(APostStays) => history.meetings.push(create_meeting(DUE + DAY, [false; 2])),
         Some(APostStaysOnItsLastDay) => history.meetings.push(create_meeting(DUE + 30 * DAY - 3_600, [false; 2])),
         Some(NoPostAppearsEarly) => sightings[0].at -= 3_600,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use neblo_fuzz::Tally;
 use neblo_protocol::interface::Failure;
 
-use super::history::{Call, DAY, History, Meeting, Note, Sighting};
+use super::history::{Call, DAY, History, Meeting, Note, RELEASED_WITHIN, Sighting};
 
 /// The contract's time for which a post stays.
 pub(super) const LIFETIME: u64 = 30 * DAY;
@@ -23,6 +23,8 @@ pub(super) enum Rule {
     PostingSucceedsInCalmTimes,
     WithdrawingSucceedsInCalmTimes,
     APostAppears,
+    APlainPostAppearsAtOnce,
+    APostForLaterAppearsWithItsBatch,
     APostStays,
     APostStaysOnItsLastDay,
     NoPostAppearsEarly,
@@ -131,6 +133,18 @@ impl Case<'_> {
         }
     }
 
+    /// Returns the end of the first batch that the holders attend without an accident, once a post is due.
+    fn find_release_deadline(&self, call: &Call, due: u64) -> Option<u64> {
+        let is_calm = |batch: &&u64| {
+            let time = **batch - RELEASED_WITHIN..=**batch + RELEASED_WITHIN;
+            !self.history.accidents.iter().any(|accident| time.contains(accident))
+        };
+        let batch = *self.history.attended_batches.range(due.max(call.ended)..).find(is_calm)?;
+        // Its author repeats it at a random time if its holder is lost.
+        let may_be_lost = self.history.holder_lost_at.is_some_and(|time| (call.began..batch).contains(&time));
+        if may_be_lost { None } else { Some(batch + RELEASED_WITHIN) }
+    }
+
     fn check_appearance(&self, tally: &mut Tally<Rule>) {
         let appeared = self.find_appearance();
         let appeared_ids = self.note.ids.iter().filter(|id| self.history.sightings.contains_key(*id)).count();
@@ -148,8 +162,16 @@ impl Case<'_> {
         if let Some(appeared) = appeared.filter(|_| call.is_for_batch) {
             tally.check(Rule::NoPostAppearsEarly, appeared + CLOCK_TOLERANCE >= due, self);
         }
+        if !call.is_for_batch {
+            let is_own = |sighting: &&Sighting| sighting.member == call.member;
+            let is_in_time = self.list_shown().find(is_own).is_some_and(|sighting| sighting.at <= call.ended);
+            tally.check(Rule::APlainPostAppearsAtOnce, is_in_time, self);
+        }
         if !self.note.withdrawals.is_empty() {
             return;
+        }
+        if let Some(deadline) = self.find_release_deadline(call, due).filter(|_| call.is_for_batch) {
+            tally.check(Rule::APostForLaterAppearsWithItsBatch, appeared.is_some_and(|time| time <= deadline), self);
         }
         let survived = self.list_shown().find(|sighting| Some(sighting.member) != self.history.lost);
         tally.check(Rule::APostAppears, survived.is_some(), self);

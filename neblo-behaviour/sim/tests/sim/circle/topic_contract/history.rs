@@ -6,20 +6,24 @@ use neblo_protocol::interface::Failure;
 
 pub(super) const DAY: u64 = 86_400;
 
+/// Seconds in which a batch appears.
+pub(super) const RELEASED_WITHIN: u64 = 60;
+
 pub(super) type Id = [u8; 16];
 
-/// The state of the circle when a call begins.
+/// The state of the circle when a call begins. A member with a wrong clock does not count as online.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Situation {
     pub(super) online: usize,
     pub(super) has_holder: bool,
-    /// Holders that are online, besides the caller.
+    /// Holders that run, with any clock, besides the caller.
     pub(super) other_holders: usize,
     /// Whether the caller accepts weak anonymity.
     pub(super) allows_weak: bool,
     /// Whether all are online that have ever held posts.
     pub(super) has_all_holders: bool,
     pub(super) is_split: bool,
+    /// Whether the caller's own clock is wrong.
     pub(super) has_wrong_clock: bool,
 }
 
@@ -69,8 +73,12 @@ pub(super) struct History {
     /// When a member has started or died, or the network has split or healed.
     pub(super) accidents: Vec<u64>,
     pub(super) floods: Vec<u64>,
+    /// Batches after which all holders have been online with right clocks, for [`RELEASED_WITHIN`] and beside another member.
+    pub(super) attended_batches: BTreeSet<u64>,
     /// The member that is gone for good.
     pub(super) lost: Option<u32>,
+    /// When it has gone, if it was a holder.
+    pub(super) holder_lost_at: Option<u64>,
     /// Handovers that a relay counts in a short visit with three posts for later, and in the same visit without them.
     pub(super) visits: [usize; 2],
 }

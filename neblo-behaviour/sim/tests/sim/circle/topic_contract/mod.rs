@@ -17,10 +17,12 @@ use self::checker::Rule::{self, *};
 
 const USUAL_SEEDS: usize = 4;
 /// How often each rule must apply in so many seeds.
-const LEAST: [(Rule, usize); 13] = [
+const LEAST: [(Rule, usize); 15] = [
     (PostingSucceedsInCalmTimes, 25),
     (WithdrawingSucceedsInCalmTimes, 4),
     (APostAppears, 25),
+    (APlainPostAppearsAtOnce, 10),
+    (APostForLaterAppearsWithItsBatch, 10),
     (APostStays, 50),
     (APostStaysOnItsLastDay, 15),
     (NoPostAppearsEarly, 20),

@@ -38,6 +38,7 @@ pub(super) fn play(seed: u64) -> History {
     let (sleeps_at_night, floods_left) = (rng.random_bool(0.2), if seed % 8 == 3 { 2 } else { 0 });
     let mut story = Story { world: World::new(seed, holders), rng, sleeps_at_night, away: (0, 0), floods_left };
     story.compare_visits();
+    story.attend_batch();
     for _ in 0..SESSIONS {
         story.play_session();
     }
@@ -89,6 +90,15 @@ impl Story {
                 senders.take().values().filter(|sender| **sender == visitor).count();
         }
         self.world.friends.sim.watch_frames(|_| {});
+    }
+
+    /// Lets all meet for the next batch, unless no computer is ever on then.
+    fn attend_batch(&mut self) {
+        self.world.sleep_until(self.world.now() + HOUR);
+        let batch = self.world.find_next_batch();
+        self.world.sleep_until(if self.sleeps_at_night { batch + 12 * HOUR } else { batch - 120 });
+        self.gather();
+        self.world.run(300);
     }
 
     /// Sleeps until shortly before the next batch, or until an evening. Sometimes the whole circle pauses for weeks.
@@ -188,7 +198,9 @@ impl Story {
         }
         self.world.kill(member);
         self.world.history.lost = Some(member);
-        self.world.has_lost_holder = self.world.holders.remove(&member);
+        if self.world.holders.remove(&member) {
+            self.world.history.holder_lost_at = Some(self.world.now());
+        }
         if self.world.holders.is_empty() {
             let successor = (member + 1) % (MEMBERS - 1);
             self.world.holders.insert(successor);
@@ -201,12 +213,8 @@ impl Story {
     /// All remaining members meet for each of four batches.
     fn settle(&mut self) {
         for round in 0..4 {
-            self.world.sleep_until(self.world.now() + HOUR);
-            let batch = self.world.find_next_batch();
-            self.world.sleep_until(if self.sleeps_at_night { batch + 12 * HOUR } else { batch - 120 });
-            self.gather();
-            self.world.run(300);
-            if round == 0 && self.world.has_lost_holder {
+            self.attend_batch();
+            if round == 0 && self.world.history.holder_lost_at.is_some() {
                 self.spend_evenings();
             }
         }

@@ -11,7 +11,7 @@ use neblo_sim::Conditions;
 
 use super::super::Friends;
 use super::calls::Draft;
-use super::history::{History, Id, Meeting, Sighting, Situation};
+use super::history::{History, Id, Meeting, RELEASED_WITHIN, Sighting, Situation};
 
 /// The last member runs a chatty program, and no quiet one.
 pub(super) const MEMBERS: u32 = 8;
@@ -56,7 +56,6 @@ pub(super) struct World {
     pub(super) history: History,
     computers: Rc<RefCell<Vec<Computer>>>,
     clock_offsets: BTreeMap<u32, i64>,
-    pub(super) has_lost_holder: bool,
     /// One for each note of the history.
     pub(super) drafts: Vec<Draft>,
     /// The number of secrets so far.
@@ -81,7 +80,6 @@ impl World {
             history: History::default(),
             computers,
             clock_offsets: BTreeMap::new(),
-            has_lost_holder: false,
             drafts: Vec::new(),
             created: 0,
         }
@@ -109,16 +107,19 @@ impl World {
     }
 
     pub(super) fn describe_situation(&self, caller: u32) -> Situation {
-        let online = self.friends.sim.living();
+        let mut online = self.friends.sim.living();
+        // The simulator corrects no clock, so a member with a wrong one may be kept out. The others must do without it.
+        online.retain(|member| self.read_clock(*member) == self.now());
         let partition = &self.friends.sim.conditions().partition;
         Situation {
             online: online.len(),
             has_holder: self.holders.iter().any(|holder| online.contains(holder)),
-            other_holders: self.holders.iter().filter(|holder| online.contains(holder) && **holder != caller).count(),
+            other_holders: self.holders.iter().filter(|holder| self.is_online(**holder) && **holder != caller).count(),
             allows_weak: allows_weak_anonymity(caller),
-            has_all_holders: !self.has_lost_holder && self.holders.iter().all(|holder| online.contains(holder)),
+            has_all_holders: self.history.holder_lost_at.is_none()
+                && self.holders.iter().all(|holder| online.contains(holder)),
             is_split: !partition.is_empty(),
-            has_wrong_clock: online.iter().any(|member| self.read_clock(*member) != self.now()),
+            has_wrong_clock: self.read_clock(caller) != self.now(),
         }
     }
 
@@ -159,6 +160,18 @@ impl World {
         for _ in 0..seconds {
             self.friends.sim.run(Duration::from_secs(1));
             self.record_sightings();
+            self.record_attendance();
+        }
+    }
+
+    fn record_attendance(&mut self) {
+        let batch = BatchSchedule::default().find_last(self.now());
+        let is_attending = |holder: &u32| {
+            let situation = self.describe_situation(*holder);
+            self.is_online(*holder) && situation.online > 1 && !situation.is_split && !situation.has_wrong_clock
+        };
+        if self.now() == batch + RELEASED_WITHIN && self.holders.iter().all(is_attending) {
+            self.history.attended_batches.insert(batch);
         }
     }
 
