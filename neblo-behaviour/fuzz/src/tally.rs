@@ -64,7 +64,7 @@ impl<R: Copy + Debug + Ord> Tally<R> {
     ///
     /// # Panics
     ///
-    /// If a rule is broken, has applied too seldom, or is missing in `least`.
+    /// If a rule is broken, has applied too seldom, or has no count above zero in `least`.
     #[track_caller]
     pub fn conclude(mut self, least: &[(R, usize)], seeds: usize) {
         let mut faults = Vec::new();
@@ -76,6 +76,9 @@ impl<R: Copy + Debug + Ord> Tally<R> {
             violations.iter().for_each(|(seed, case)| println!("    seed {seed} breaks it: {case}"));
             if !violations.is_empty() {
                 faults.push(format!("{rule:?} is broken by the seeds {:?}", violations.keys()));
+            }
+            if *least == 0 {
+                faults.push(format!("{rule:?} may apply zero times"));
             }
             if applied < needed {
                 faults.push(format!("{rule:?} has applied too seldom: {applied} of {needed} times"));

@@ -36,7 +36,7 @@ const ENDINGS: [&[Action]; 2] = [
 
 const USUAL_SEEDS: usize = 12;
 /// How often each rule must apply in so many seeds.
-const LEAST: [(Rule, usize); 14] = [
+const LEAST: [(Rule, usize); 15] = [
     (OnlyAcceptedBytesAreRead, 50),
     (ABrokenMessageNeverLooksFinished, 15),
     (AcceptedBytesArrive, 20),
@@ -46,6 +46,7 @@ const LEAST: [(Rule, usize); 14] = [
     (ShutdownFailsIfBytesAreLost, 1),
     (AReaderLearnsSoonOfALeave, 1),
     (NoCallHangs, 500),
+    (ClosingEndsInTime, 12),
     (ACrashShowsInTime, 1),
     (AnErrorHasItsDocumentedKind, 80),
     (CallsOfStreamsSucceedInCalmTimes, 150),

@@ -12,6 +12,7 @@ use neblo_client::{Connection, Stream};
 use neblo_fuzz::Tally;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::common::accidents::{Deaths, Victim};
 use self::common::checker::{self, Rule, Rule::*};
@@ -28,16 +29,18 @@ const ENDINGS: &[Action] = &[Action::CloseConnection, Action::CloseConnection, A
 /// Virtual time jumps to the next timer even if a socket has bytes. So each step through a socket takes up to this long.
 const SOCKET_DELAY: Duration = Duration::from_millis(10);
 
-const USUAL_SEEDS: usize = 2;
-/// How often each rule must apply in so many seeds. A program on a node cannot end that, so some rules never apply.
-const LEAST: [(Rule, usize); 10] = [
+const USUAL_SEEDS: usize = 3;
+/// How often each rule must apply in so many seeds. A program cannot end its node, so the rules about that are left out.
+const LEAST: [(Rule, usize); 12] = [
     (OnlyAcceptedBytesAreRead, 5),
     (ABrokenMessageNeverLooksFinished, 1),
     (AcceptedBytesArrive, 2),
     (AllBytesOfAConnectionArrive, 1),
-    (AllBytesArriveAfterAnAccident, 0),
-    (CloseFailsIfBytesAreLost, 0),
+    (AllBytesArriveAfterAnAccident, 1),
+    (CloseFailsIfBytesAreLost, 1),
     (NoCallHangs, 40),
+    (ClosingEndsInTime, 6),
+    (ACrashShowsInTime, 1),
     (AnErrorHasItsDocumentedKind, 5),
     (CallsOfStreamsSucceedInCalmTimes, 15),
     (CloseSucceedsInCalmTimes, 1),
@@ -81,13 +84,17 @@ struct Member<'a> {
     /// The founder has none.
     code: Option<String>,
     node: Option<Files>,
+    /// Dropping it ends the API.
+    api: Option<DropGuard>,
 }
 
 impl Member<'_> {
     /// Opens the socket of its node, and returns a client for that.
-    async fn serve_api(&self) -> neblo_client::Node {
+    async fn serve_api(&mut self) -> neblo_client::Node {
         let service = self.node.as_ref().unwrap().node().service().clone();
-        tasks::spawn(api::serve(api::bind(&self.data).unwrap(), service, std::future::pending()));
+        let ended = CancellationToken::new();
+        self.api = Some(ended.clone().drop_guard());
+        tasks::spawn(api::serve(api::bind(&self.data).unwrap(), service, ended.cancelled_owned()));
         neblo_client::Node::open(&self.data).await.unwrap()
     }
 }
@@ -99,10 +106,12 @@ impl Victim for Member<'_> {
 
     async fn stop(&mut self) {
         self.node.take().unwrap().leave().await;
+        self.api = None;
     }
 
     fn kill(&mut self) {
         self.node = None;
+        self.api = None;
     }
 
     async fn restart(&mut self) {
@@ -119,7 +128,7 @@ async fn start_circle<'a>(net: &'a Testnet, dir: &Path, rng: &mut StdRng) -> Vec
             None => None,
         };
         let data = dir.join(number.to_string());
-        let mut member = Member { net, machine: net.add_machine(), data, code, node: None };
+        let mut member = Member { net, machine: net.add_machine(), data, code, node: None, api: None };
         member.restart().await;
         members.push(member);
     }
@@ -155,7 +164,10 @@ async fn record_history(net: &Testnet) -> History {
             );
         }
     }
-    let deaths = Deaths { mortal: ENDS..MEMBERS, begin_with_crash: false };
+    // Its request would keep a killed node in its data directory.
+    drop(listener);
+    let mortal = if net.seed().is_multiple_of(3) { 0..ENDS } else { ENDS..MEMBERS };
+    let deaths = Deaths { mortal, begin_with_crash: net.seed() % 3 != 1 };
     run_programs(net, programs, &mut members, deaths, &recorder, rng).await;
     recorder.finish()
 }

@@ -72,6 +72,7 @@ fn each_rule_rejects_its_bad_history() {
             ShutdownFailsIfBytesAreLost => good.with_loss().with_call(WRITER, Shutdown, 1..3, Outcome::Ok),
             AReaderLearnsSoonOfALeave => good.with_loss().with_call(WRITER, Leave, 1..3, Outcome::Ok),
             NoCallHangs => good.with_call(READER, Accept, 0..1, Outcome::Waiting),
+            ClosingEndsInTime => good.with_call(WRITER, CloseConnection, 3..60, Outcome::Ok),
             ACrashShowsInTime => good.with_read(50, 1_100, RESET).with_accident(WRITER, true, 1..5),
             AnErrorHasItsDocumentedKind => good.with_read(100, 2, ABORTED),
             CallsOfStreamsSucceedInCalmTimes => {
@@ -99,6 +100,8 @@ fn an_excuse_covers_only_the_time_and_the_members_that_its_cause_reaches() {
         (close_after_outage(1..31), true),
         (close_after_outage(1..10), false),
         (close_after_outage(150..180), false),
+        (close_after_outage(35..36), false),
+        (lose().with_accident(STRANGER, false, 0..1).with_call(WRITER, CloseConnection, 1..31, ABORTED), false),
     ] {
         assert_eq!(!history.list_broken().contains(&AcceptedBytesArrive), is_excused, "{history:#?}");
     }

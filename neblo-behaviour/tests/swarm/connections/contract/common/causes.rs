@@ -3,8 +3,9 @@
 //! | cause | reaches |
 //! |---|---|
 //! | a node dies or leaves | its own connections, from then on |
-//! | any accident or departure | the paths of all connections, until the circle has recovered. That delays bytes, and loses none |
-//! | an end closes while such an outage lasts for 30 s | that connection, from then on |
+//! | a short stall or dropout | the paths of all connections, while it lasts |
+//! | any other accident, or a departure | the paths of all connections, until the circle has recovered. That delays bytes, and loses none |
+//! | an end closes, and such an outage then lasts for 30 s | that connection, from then on |
 //! | fewer than four members remain | all connections, from then on |
 
 use std::collections::BTreeSet;
@@ -18,6 +19,8 @@ use super::history::{Action, Action::*, Call, History, Outcome, Side};
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time after an accident in which the circle chooses a leader, and connections find new paths.
 const RECOVERY: Duration = Duration::from_secs(40);
+/// A stall or dropout that is shorter cuts no path.
+const SHORT_ACCIDENT: Duration = Duration::from_millis(1_500);
 /// Time in which accepted bytes arrive if nothing happens. The slowest relays need it for the bytes on their way.
 pub(super) const DELIVERY: Duration = Duration::from_secs(20);
 /// A path needs so many members.
@@ -66,15 +69,19 @@ impl<'a> Causes<'a> {
 
     /// Lists the times in which the path of a connection may be cut. They are sorted, and do not overlap.
     fn list_outages(&self, side: Side) -> Vec<Range<Duration>> {
-        let accidents = self.history.accidents.iter().map(|accident| &accident.time);
-        let mut causes = Vec::from_iter(accidents.chain(self.list_departures(side).map(|call| &call.time)));
+        let with_recovery = |time: &Range<Duration>| time.start..time.end.saturating_add(RECOVERY);
+        let accidents = self.history.accidents.iter().map(|accident| {
+            let is_short = !accident.is_fatal && accident.time.end - accident.time.start < SHORT_ACCIDENT;
+            if is_short { accident.time.clone() } else { with_recovery(&accident.time) }
+        });
+        let mut causes =
+            Vec::from_iter(accidents.chain(self.list_departures(side).map(|call| with_recovery(&call.time))));
         causes.sort_by_key(|time| time.start);
         let mut outages = Vec::<Range<Duration>>::new();
         for time in causes {
-            let end = time.end.saturating_add(RECOVERY);
             match outages.last_mut().filter(|last| last.end >= time.start) {
-                Some(last) => last.end = last.end.max(end),
-                None => outages.push(time.start..end),
+                Some(last) => last.end = last.end.max(time.end),
+                None => outages.push(time),
             }
         }
         outages
@@ -88,25 +95,29 @@ impl<'a> Causes<'a> {
         self.list_outages(side).into_iter().fold(from, postpone).saturating_add(calm)
     }
 
-    /// Returns when a side has begun the 30 s without progress after which it may have given up closing.
+    /// Returns the start of an outage that lets a side give up closing. It must last for 30 s while the connection closes.
+    ///
+    /// The result of a call only narrows that. A call that fails sooner has no excuse.
     fn find_giving_up(&self, side: Side) -> Option<Duration> {
         let outages = self.list_outages(side);
-        let is_cut_at =
-            |time: Duration| outages.iter().any(|outage| outage.start <= time && time + RECOVERY / 2 < outage.end);
-        let find_in = |call: &Call| {
-            // A cancelled call still closes, and `shutdown` fails only for its own bytes.
-            let end = match call.outcome {
-                Outcome::Ok if call.action == CloseConnection => return None,
-                Outcome::Failed(ErrorKind::ConnectionRefused) => return None,
-                Outcome::Ok if call.time.end - call.time.start < CLOSE_TIMEOUT && !is_cut_at(call.time.end) => {
-                    return None;
-                }
-                Outcome::Cancelled => self.find_calm_end(side, call.time.start, DELIVERY),
-                _ => call.time.end,
-            };
+        let closes_from = [side, side.flip()].into_iter().filter_map(|end| self.find_first(end, &CLOSINGS)).min()?;
+        let find_long = |until: Duration| {
             let is_long =
-                |outage: &&Range<Duration>| outage.end > call.time.start && outage.start + CLOSE_TIMEOUT <= end;
+                |outage: &&Range<Duration>| outage.start.max(closes_from) + CLOSE_TIMEOUT <= outage.end.min(until);
             Some(outages.iter().find(is_long)?.start)
+        };
+        let find_cut = |time: Duration| {
+            let is_cut =
+                |outage: &&Range<Duration>| outage.start + CLOSE_TIMEOUT <= time && time + RECOVERY / 2 < outage.end;
+            Some(outages.iter().find(is_cut)?.start)
+        };
+        let find_in = |call: &Call| match call.outcome {
+            // `shutdown` waits only for its own bytes. The other end's stay behind if the node stops during a long cut.
+            Outcome::Ok if call.action == Shutdown => find_cut(call.time.end).or(find_long(call.time.end)),
+            Outcome::Ok | Outcome::Failed(ErrorKind::ConnectionRefused) => None,
+            // A cancelled call still closes.
+            Outcome::Cancelled => find_long(self.find_calm_end(side, call.time.start, DELIVERY)),
+            Outcome::Failed(_) | Outcome::Waiting => find_long(call.time.end),
         };
         self.list_endings(side, &[CloseConnection, Shutdown]).filter_map(find_in).min()
     }

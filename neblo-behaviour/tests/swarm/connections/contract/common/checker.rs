@@ -29,6 +29,7 @@ pub(crate) enum Rule {
     ShutdownFailsIfBytesAreLost,
     AReaderLearnsSoonOfALeave,
     NoCallHangs,
+    ClosingEndsInTime,
     ACrashShowsInTime,
     AnErrorHasItsDocumentedKind,
     CallsOfStreamsSucceedInCalmTimes,
@@ -130,13 +131,17 @@ impl<'a> Checker<'a> {
     fn may_be_left_in_socket(&self, write: &Call) -> bool {
         let has_closed_by = |time| is_by(self.causes.find_first(write.side.flip(), &[CloseConnection]), time);
         let written = write.time.end.max(self.find_finish(write.message).unwrap_or_default());
-        let may_give_up =
-            |close: &Call| close.outcome == Outcome::Cancelled || close.time.end - close.time.start >= CLOSE_TIMEOUT;
+        let may_give_up = |close: &Call| close.outcome == Outcome::Cancelled || self.outlasts_close(write, close);
         match write.bytes {
             _ if !self.history.setting.is_through_node => false,
             ..STREAM_BUFFER => has_closed_by(written.saturating_add(SECOND)),
             _ => has_closed_by(self.find_due(write)) || self.list_calls(write.side, CloseConnection).any(may_give_up),
         }
+    }
+
+    /// Returns whether a late reader or an outage holds up a long write for as long as a close waits.
+    fn outlasts_close(&self, write: &Call, close: &Call) -> bool {
+        write.bytes >= STREAM_BUFFER && self.find_due(write) >= close.time.start + CLOSE_TIMEOUT
     }
 
     /// Returns whether the other end may have refused the stream of a write, before its program had the time to accept it.
@@ -195,11 +200,35 @@ impl<'a> Checker<'a> {
         tally.check_unless(is_excused, Rule::AReaderLearnsSoonOfALeave, read.time.end <= due, read);
     }
 
+    /// Returns by when a call that closes must end. It waits while bytes move, and 30 s more.
+    fn find_closing_deadline(&self, closing: &Call) -> Duration {
+        let calm_end = self.causes.find_calm_end(closing.side, closing.time.start, DELIVERY);
+        if closing.action == Leave {
+            return calm_end;
+        }
+        let is_meant = |side: Side| match closing.action {
+            Shutdown => [side.member, side.opposite].contains(&closing.side.member),
+            _ => side.connection == closing.side.connection,
+        };
+        let writes = self.history.calls.iter().filter(|call| call.action == Write && is_meant(call.side));
+        // Bytes that wait for their reader move again if that begins before the call gives up.
+        let mut readings = Vec::from_iter(writes.filter_map(|write| Some(self.find(write.message, Read)?.time.start)));
+        readings.sort();
+        let prolong = |deadline: Duration, reading: Duration| {
+            let moves_until = self.causes.find_calm_end(closing.side, reading, DELIVERY);
+            if reading < deadline { deadline.max(moves_until + CLOSE_TIMEOUT) } else { deadline }
+        };
+        readings.into_iter().fold(calm_end + CLOSE_TIMEOUT, prolong)
+    }
+
     fn check_time(&self, call: &Call, tally: &mut Tally<Rule>) {
         if !matches!(call.action, Open | Accept | Write | Read | CloseStream | CloseConnection | Shutdown | Leave) {
             return;
         }
         tally.check(Rule::NoCallHangs, call.outcome != Outcome::Waiting, call);
+        if matches!(call.action, CloseConnection | Shutdown | Leave) && call.outcome != Outcome::Cancelled {
+            tally.check(Rule::ClosingEndsInTime, call.time.end <= self.find_closing_deadline(call), call);
+        }
         let death = self.causes.find_death(call.side.flip()).filter(|death| call.time.contains(death));
         if let Some(death) = death.filter(|_| !matches!(call.outcome, Outcome::Waiting | Outcome::Cancelled)) {
             let due = self.causes.find_calm_end(call.side, death, CUT_NOTICE) + self.history.setting.resume_timeout;
@@ -218,7 +247,11 @@ impl<'a> Checker<'a> {
             Shutdown => &[ErrorKind::ConnectionAborted],
             _ => return,
         };
+        let has_lost_node =
+            self.history.setting.is_through_node && is_by(self.causes.find_death(call.side), call.time.end);
         match call.outcome {
+            // The client says that its node is not running.
+            Outcome::Failed(ErrorKind::NetworkDown) if has_lost_node => {}
             Outcome::Failed(kind) => tally.check(Rule::AnErrorHasItsDocumentedKind, kinds.contains(&kind), call),
             Outcome::Ok => {}
             Outcome::Waiting | Outcome::Cancelled => return,
@@ -275,11 +308,14 @@ impl<'a> Checker<'a> {
         let is_through_node = self.history.setting.is_through_node;
         let may_be_refused = self.has_refusal(side, close.time.end)
             && (is_through_node || close.outcome != Outcome::Failed(ErrorKind::ConnectionAborted));
-        let may_be_left =
-            |write: &Call| !self.is_wanted(write) || !self.has_arrived(write) || write.outcome != Outcome::Ok;
+        let may_be_left = |write: &Call| {
+            let is_left = !self.has_arrived(write) || write.outcome != Outcome::Ok;
+            let may_stay = self.may_be_left_in_socket(write) || write.outcome == Outcome::Cancelled;
+            let is_cut_short = is_by(self.ends[&side.connection], write.time.end);
+            !self.is_wanted(write) || self.outlasts_close(write, close) || is_left && (may_stay || is_cut_short)
+        };
         // Through the node, it also fails for bytes that were left in a socket.
-        let may_have_left_bytes = is_through_node
-            && (self.list_calls(side, Write).any(may_be_left) || close.time.end - close.time.start >= CLOSE_TIMEOUT);
+        let may_have_left_bytes = is_through_node && self.list_calls(side, Write).any(may_be_left);
         let is_excused = is_by(self.breaks[&side.connection], close.time.end) || may_be_refused || may_have_left_bytes;
         tally.check_unless(is_excused, Rule::CloseSucceedsInCalmTimes, is_ok, close);
     }
