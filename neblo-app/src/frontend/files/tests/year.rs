@@ -14,8 +14,9 @@ use neblo_fuzz::Tally;
 use self::checker::Rule::{self, *};
 
 /// How often each rule must apply for one seed.
-const LEAST: [(Rule, usize); 11] = [
+const LEAST: [(Rule, usize); 12] = [
     (PublishingSucceedsInCalmTimes, 1),
+    (UnpublishingIsConfirmedInCalmTimes, 1),
     (NothingAppearsBecauseItsPublisherHasJoined, 1),
     (NothingAppearsBeforeItsBatch, 1),
     (NothingAppearsAfterItsWithdrawal, 1),

@@ -13,6 +13,7 @@ fn create_album(rule: Rule) -> (Choices, Vec<Fact>) {
     let unpublished = Unpublished { gone_at: Some(1) };
     match rule {
         PublishingSucceedsInCalmTimes => (plain, vec![Published { files: None, is_calm: true }]),
+        UnpublishingIsConfirmedInCalmTimes => (plain, vec![UnpublishedCalmly { is_confirmed: false }]),
         NothingAppearsBecauseItsPublisherHasJoined => (plain, vec![PublisherJoined, Listed { is_own: true }]),
         NothingAppearsBeforeItsBatch => (Choices { batch: Some(9), ..plain }, vec![Listed { is_own: false }]),
         NothingAppearsAfterItsWithdrawal => {

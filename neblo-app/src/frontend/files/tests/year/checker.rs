@@ -10,6 +10,7 @@ const SHORTEST_WAIT: u64 = 180;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rule {
     PublishingSucceedsInCalmTimes,
+    UnpublishingIsConfirmedInCalmTimes,
     NothingAppearsBecauseItsPublisherHasJoined,
     NothingAppearsBeforeItsBatch,
     NothingAppearsAfterItsWithdrawal,
@@ -34,13 +35,16 @@ pub(super) struct Choices {
 
 #[derive(Debug)]
 pub(super) enum Fact {
-    /// A call has ended. It is calm if enough members are online, with right clocks, and with a keeper if it needs one.
+    /// A call has ended. It is calm if enough members are online, with a keeper if it needs one, and its own clock is right.
     Published {
         files: Option<FileNames>,
         is_calm: bool,
     },
     Changed,
-    /// From `gone_at` on, its publisher was promised that it is gone.
+    UnpublishedCalmly {
+        is_confirmed: bool,
+    },
+    /// From `gone_at` on, it must be gone. It is `None` only if a keeper was away or the publisher's clock was wrong, and she was warned.
     Unpublished {
         gone_at: Option<u64>,
     },
@@ -138,6 +142,9 @@ impl<'a> Album<'a> {
                 return is_calm.then_some((Rule::PublishingSucceedsInCalmTimes, files.is_some()));
             }
             Fact::Changed => self.files = None,
+            Fact::UnpublishedCalmly { is_confirmed } => {
+                return Some((Rule::UnpublishingIsConfirmedInCalmTimes, *is_confirmed));
+            }
             Fact::Unpublished { gone_at } => {
                 self.is_unpublished = true;
                 self.gone_at = *gone_at;

@@ -68,7 +68,8 @@ struct Year<'a> {
     albums: BTreeMap<String, Album>,
     counts: BTreeMap<&'static str, usize>,
     history: History,
-    has_wrong_clock: bool,
+    /// The node whose clock is wrong in this session.
+    wrong_clock: Option<usize>,
     /// The keys of the rows that the watcher has seen in this session.
     seen_keys: BTreeSet<[u8; 32]>,
 }
@@ -96,10 +97,6 @@ impl Year<'_> {
         self.albums.iter().filter(|(_, album)| is_meant(album)).map(|(name, _)| name.clone()).collect()
     }
 
-    async fn count_members(&self) -> usize {
-        self.nodes[&WATCHER].handle().details().await.unwrap().members.len()
-    }
-
     fn service(&self, node: usize) -> Service {
         self.nodes[&node].node().service().clone()
     }
@@ -124,20 +121,22 @@ impl Year<'_> {
             Options::from_code(&data, &self.codes[node])
         };
         let options = options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(node == WATCHER);
-        if node != WATCHER && self.count_members().await >= ENOUGH_MEMBERS {
+        if node != WATCHER && self.nodes.len() >= ENOUGH_MEMBERS {
             for name in self.list_albums(|album| album.publisher == node && !album.is_unpublished) {
                 self.note(&name, Fact::PublisherJoined);
             }
         }
         self.nodes.insert(node, join(&self.machines[node], options.with_deadline(Duration::from_secs(15))).await);
-        self.has_wrong_clock |= clock_error != 0;
+        if clock_error != 0 {
+            self.wrong_clock = Some(node);
+        }
         self.watch(2).await;
     }
 
     async fn sleep_until(&mut self, time: u64) {
         self.history.values_mut().for_each(|(_, facts)| facts.push((time, Fact::SessionEnded)));
         self.seen_keys.clear();
-        self.has_wrong_clock = false;
+        self.wrong_clock = None;
         futures::future::join_all(std::mem::take(&mut self.nodes).into_values().map(Files::leave)).await;
         self.net
             .wait_until(async || (0..PUBLISHERS.end).all(|node| DataDir::open(&self.locate_data(node)).is_ok()))
@@ -174,9 +173,10 @@ impl Year<'_> {
         let path = self.dir.join(name);
         let (events, mut lines) = tokio::sync::mpsc::channel(1_000);
         // The user agrees to weak anonymity only if the node needs that.
-        let allow_weak = self.count_members().await < ENOUGH_MEMBERS;
+        let allow_weak = self.nodes.len() < ENOUGH_MEMBERS;
         let has_keeper = KEEPERS.into_iter().any(|keeper| self.nodes.contains_key(&keeper));
-        let is_calm = !allow_weak && !self.has_wrong_clock && (has_keeper || !self.albums[name].is_for_later);
+        let has_right_clock = self.wrong_clock != Some(self.albums[name].publisher);
+        let is_calm = !allow_weak && has_right_clock && (has_keeper || !self.albums[name].is_for_later);
         let options = PublishOptions { path: path.display().to_string(), allow_weak, ..options };
         let result = self.service(self.albums[name].publisher).publications.publish(options, events).await;
         println!("{}: publish {name}: {result:?}", self.now());
@@ -267,7 +267,7 @@ impl Year<'_> {
         let (publications, target) =
             (self.service(self.albums[name].publisher).publications.clone(), self.albums[name].link.clone());
         let mut result = publications.unpublish(UnpublishOptions { target: target.clone(), later }).await;
-        if later == Some(true) && result.is_err() && self.count_members().await < ENOUGH_MEMBERS {
+        if later == Some(true) && result.is_err() && self.nodes.len() < ENOUGH_MEMBERS {
             // Among so few, the command offers `--now`.
             later = Some(false);
             result = publications.unpublish(UnpublishOptions { target, later }).await;
@@ -275,9 +275,17 @@ impl Year<'_> {
         let result = result.unwrap();
         println!("{}: unpublish {name}, later: {later:?}: {:?}", self.now(), result.still_kept);
         self.watch(1).await;
-        let is_told = result.still_kept.iter().all(|kept| kept.cause == KeptCause::NextBatch);
-        // Its holder may miss batches, so only the end of the year is sure.
-        let gone_at = is_told.then(|| if later == Some(true) { u64::MAX } else { self.now() });
+        let is_confirmed = result.still_kept.iter().all(|kept| kept.cause == KeptCause::NextBatch);
+        // The founder hears of a revocation in any session. Only a copy that waits for its batch needs its keeper.
+        let has_all_keepers = KEEPERS.into_iter().all(|keeper| self.nodes.contains_key(&keeper));
+        let has_right_clock = self.wrong_clock != Some(self.albums[name].publisher);
+        let can_tell = has_right_clock && (later.is_none() || has_all_keepers);
+        if can_tell && self.nodes.len() >= ENOUGH_MEMBERS {
+            self.note(name, Fact::UnpublishedCalmly { is_confirmed });
+        }
+        // A holder may miss batches, so only the end of the year is sure.
+        let promised_at = if later == Some(true) { u64::MAX } else { self.now() };
+        let gone_at = if can_tell || is_confirmed { Some(promised_at) } else { None };
         self.record_end(name, gone_at);
     }
 
@@ -500,7 +508,7 @@ pub(super) async fn play(net: &Testnet, days: u64) -> History {
         albums: BTreeMap::new(),
         counts: BTreeMap::new(),
         history: History::new(),
-        has_wrong_clock: false,
+        wrong_clock: None,
         seen_keys: BTreeSet::new(),
     };
     year.play_first_day().await;
