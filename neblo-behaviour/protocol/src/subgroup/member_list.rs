@@ -2,6 +2,7 @@
 
 use super::leader_handover::LeaderHandover;
 use super::membership::{Membership, MembershipState, Stage};
+use super::merging::LEAST_MEMBERS;
 use super::message::{
     AskMembers, JoinSubgroup, LeaveSubgroup, ListRoot, MemberChange, MemberList, Statement, SubgroupMessage,
     stated_addresses,
@@ -204,7 +205,12 @@ impl<P: Peer> Subgroups<P> {
         if self.leading.is_none() {
             gone.iter().for_each(|member| ctx.out.emit(SubgroupEvent::ReportedDead(member.peer)));
         }
+        let size_before = self.size();
         self.state_mut(place).membership = Some(membership);
+        // Other leaders can hide here as guests from now on. Their next greeting may be a minute away.
+        if size_before < LEAST_MEMBERS - 1 && self.size() >= LEAST_MEMBERS - 1 {
+            self.greet_linked_leaders(ctx);
+        }
         if place == Place::Home {
             self.observations.update(ctx.now, subgroup, &here, &gone);
             self.succession.stop();

@@ -500,3 +500,21 @@ fn only_the_first_candidate_has_a_leader_to_replace() {
     let replaces = order.iter().map(|peer| sim.node(*peer).subgroups().leader_to_replace().map(|leader| leader.peer));
     assert_eq!(replaces.collect::<Vec<_>>(), [None, Some(order[0]), None, None, None]);
 }
+
+#[test]
+fn a_leader_learns_at_once_that_another_subgroup_can_hide_it() {
+    for seed in seeds(1_540..1_544) {
+        let config = Config::default().with_subgroup_size(4);
+        let mut sim = start_ready_network_with(seed, 4, config.clone());
+        let leader = sim.living().into_iter().find(|peer| sim.node(*peer).subgroups().leads()).unwrap();
+        for size in 1..=3 {
+            // Young leaders look for others more often.
+            sim.run(Duration::from_secs(20));
+            let newcomer = sim.join(config.clone(), &[0]);
+            let has_joined = |sim: &Simulation| sim.node(newcomer).status().members >= size;
+            assert!(sim.run_until(Duration::from_secs(30), has_joined), "seed {seed}");
+        }
+        let knows_size = |sim: &Simulation| sim.node(leader).subgroups().leaders().any(|row| row.size == 3);
+        assert!(sim.run_until(Duration::from_secs(1), knows_size), "seed {seed}");
+    }
+}
