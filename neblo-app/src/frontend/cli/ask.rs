@@ -48,9 +48,14 @@ impl Env {
             && status.computers.as_ref().is_none_or(|computers| computers.here < 2);
         let people = status.count_people().filter(|people| *people < 4 && !is_alone && status.allows_weak.is_none());
         let Some(people) = people else { return Ok(()) };
+        // A computer that comes or goes is on the ring for a moment, but not in the subgroup.
+        let has_shared_codes = status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > people);
         let computers = match &status.computers {
             Some(computers) if computers.here <= people => computers.to_string(),
-            _ => format!("all computers behind one code count as one person, so you are only {people}"),
+            _ if has_shared_codes => {
+                format!("all computers behind one code count as one person, so you are only {people}")
+            }
+            _ => format!("you are only {people} now"),
         };
         let question = format!(
             "{computers}.\nWith fewer than 4, the others can tell what you share and fetch.\nDo you trust everybody in {}? Then \

@@ -48,6 +48,9 @@ pub struct Details {
     /// People in its subgroup, if the network is a circle.
     #[doc(hidden)]
     pub people: Option<usize>,
+    /// The computers of those people. A member that was just removed is still listed, but belongs to nobody.
+    #[doc(hidden)]
+    pub computers: Option<usize>,
     /// Whether the application accepts weak anonymity for all its commands.
     #[doc(hidden)]
     pub allows_weak: bool,

@@ -139,6 +139,7 @@ impl<P: Peer> Node<P> {
     /// Returns the facts that [`status`](Self::status) lacks.
     pub fn details(&self) -> Details {
         let encode = |peers: &[P]| peers.iter().map(|peer| peer.to_bytes()).collect();
+        let is_admitted = |peer: &&P| self.subgroups.people().admits(**peer);
         Details {
             possible_first_relays: self.paths.count_pool(),
             is_first_link_relayed: self.paths.is_first_link_relayed(),
@@ -160,6 +161,7 @@ impl<P: Peer> Node<P> {
             obstructed_members: self.obstacles.count_members(),
             relay_shortage: self.find_relay_shortage(),
             people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
+            computers: self.config.circle.as_ref().map(|_| self.fellow_members.iter().filter(is_admitted).count()),
             allows_weak: self.allows_weak,
             weak_posts: self.topics.count_weak_records(),
             exclusion: self.find_exclusion(),

@@ -62,7 +62,8 @@ impl State {
             _ if has_just_woken => Self::CatchingUp,
             Some(Failure::TooFewRelays { relays, obstacle, .. }) => Self::TooFewRelays { relays, obstacle },
             Some(Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone) if status.members > 0 => {
-                Self::TooFewPeople { people, computers: status.members, is_circle: details.people.is_some() }
+                let computers = details.computers.unwrap_or(status.members).max(1);
+                Self::TooFewPeople { people, computers, is_circle: details.people.is_some() }
             }
             Some(_) => Self::Joining,
             None if details.is_behind => Self::CatchingUp,

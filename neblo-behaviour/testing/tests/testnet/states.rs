@@ -45,6 +45,35 @@ fn one_stream_follows_the_people_and_ends_with_the_node() {
 }
 
 #[test]
+fn no_state_blames_the_codes_while_a_member_leaves_or_is_removed() {
+    run(async |net| {
+        let mut members = net.start_circle(3).await;
+        let code = invite(&members[0]);
+        let fourth = start_with(&net, &code).await;
+        fourth.join(|| {}).await.unwrap();
+        let watched = [0, 1].map(|member| members[member].handle().clone());
+        let states = futures::stream::select_all(watched.iter().map(|node| node.states().boxed()));
+        let is_blaming =
+            |state: &State| matches!(state, State::TooFewPeople { people, computers, .. } if computers > people);
+        let mut blaming = states.filter(|state| std::future::ready(is_blaming(state)));
+        let story = async {
+            members[2].stop().await;
+            net.advance(10 * SECOND).await;
+            members[2].restart().await;
+            wait_for_state(&watched[1], is_ready_with(4)).await;
+            let founder = members[0].host();
+            founder.remove(founder.find_code(&code).await.unwrap()).await.unwrap();
+            net.advance(30 * SECOND).await;
+        };
+        tokio::select! {
+            biased;
+            state = blaming.next() => panic!("{state:?}"),
+            () = story => {}
+        }
+    });
+}
+
+#[test]
 fn six_who_invited_each_other_learn_why_they_are_two_and_may_agree_to_that() {
     run(async |net| {
         let mut members = net.start_circle(1).await;
