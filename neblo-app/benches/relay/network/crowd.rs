@@ -81,13 +81,15 @@ pub(crate) struct Options {
     program: PathBuf,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Outcome {
     seconds: f64,
     /// Albums that all lines have uploaded.
     albums: f64,
     /// Albums that the publisher has sent. It is 0 for Syncthing.
     crossings: f64,
+    /// Those of them that have followed a restart of the keeper.
+    crossings_after_restart: Option<f64>,
     /// The share of the busiest line's time that has carried the album's own bytes. It is 0 for Syncthing.
     efficiency: f64,
     /// The seconds of the busiest line for each of the [`USES`], if its member only relays.
@@ -108,6 +110,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
         print(&format!("{name}, seconds"), &|circle| Some(circle[case]?.seconds));
         print(&format!("{name}, albums uploaded"), &|circle| Some(circle[case]?.albums));
         print(&format!("{name}, crossings"), &|circle| Some(circle[case]?.crossings).filter(|_| case != 4));
+        print(&format!("{name}, crossings after the restart"), &|circle| circle[case]?.crossings_after_restart);
         print(&format!("{name}, efficiency"), &|circle| Some(circle[case]?.efficiency).filter(|_| case != 4));
         let profiles: Vec<_> = circles.iter().filter_map(|circle| circle[case]?.profile).collect();
         for (column, purpose) in USES.iter().enumerate().filter(|_| !profiles.is_empty()) {
@@ -172,8 +175,8 @@ async fn measure_circle(options: &Options, number: u16) -> anyhow::Result<[Optio
     tokio::time::sleep(PAUSE).await;
     let names = write_album(&peers[0].folder, options.photos, PHOTO_LEN)?;
     let (seconds, albums) = measure(options, &circle.hosts, &label(4), Syncthing::spread(&peers, &names)).await?;
-    outcomes[4] =
-        Some(Outcome { seconds, albums: albums.iter().sum(), crossings: 0.0, efficiency: 0.0, profile: None });
+    let albums = albums.iter().sum();
+    outcomes[4] = Some(Outcome { seconds, albums, ..Outcome::default() });
     for peer in &peers[1..] {
         names.iter().try_for_each(|name| check_file(&peers[0].folder.join(name), &peer.folder.join(name)))?;
     }
@@ -208,12 +211,15 @@ async fn share_album(
         tokio::time::sleep(KEEPER_STOPS_AFTER).await;
         circle.nodes[KEEPER].run(&["stop"]).await?;
         tokio::time::sleep(KEEPER_OFF_FOR).await;
-        Ok(Some(circle.start_member(&options.program, KEEPER).await?))
+        let keeper = circle.start_member(&options.program, KEEPER).await?;
+        Ok(Some((keeper, count_publishers_bytes(circle).await?)))
     };
-    let ((seconds, albums), keeper) = futures::try_join!(measure(options, &circle.hosts, label, sharing), restarting)?;
+    let ((seconds, albums), restart) = futures::try_join!(measure(options, &circle.hosts, label, sharing), restarting)?;
+    let (keeper, at_restart) = restart.unzip();
     if let Some(keeper) = keeper {
         circle.nodes[KEEPER] = keeper;
     }
+    let at_end = count_publishers_bytes(circle).await?;
     let album_len = (options.photos * PHOTO_LEN) as f64;
     let after = circle.count_relayed().await?;
     let relayed: Vec<_> =
@@ -226,7 +232,10 @@ async fn share_album(
     // The other members only relay, so their lines show the bytes that a stream's byte costs.
     let overhead = albums[PUBLISHER + 1..].iter().sum::<f64>() / relayed[PUBLISHER + 1..].iter().sum::<f64>();
     let film_albums = if accident == Some(Accident::FilmFirst) { 0.25 } else { 0.0 };
-    let crossings = (albums[PUBLISHER] / overhead - relayed[PUBLISHER]) / STREAM_OVERHEAD - film_albums;
+    let count_crossings = |sent: f64, relayed: f64| (sent / overhead - relayed) / STREAM_OVERHEAD;
+    let crossings = count_crossings(albums[PUBLISHER], relayed[PUBLISHER]) - film_albums;
+    let crossings_after_restart =
+        at_restart.map(|(sent, relayed)| count_crossings(at_end.0 - sent, at_end.1 - relayed) / album_len);
     let count_seconds = |member: usize, albums: f64| albums * album_len * 8e-6 / options.uploads[member];
     let compare = |one: &usize, other: &usize| {
         count_seconds(*one, albums[*one]).total_cmp(&count_seconds(*other, albums[*other]))
@@ -236,7 +245,14 @@ async fn share_album(
     let copies = (albums[busiest] / overhead / STREAM_OVERHEAD + 0.25).floor();
     let [own, streams, sent] = [copies, relayed[busiest], albums[busiest]].map(|albums| count_seconds(busiest, albums));
     let profile = if busiest > PUBLISHER { Some([own, streams - own, sent - streams, seconds - sent]) } else { None };
-    Ok(Outcome { profile, seconds, albums: albums.iter().sum(), crossings, efficiency: own / seconds })
+    let albums = albums.iter().sum();
+    Ok(Outcome { profile, seconds, albums, crossings, crossings_after_restart, efficiency: own / seconds })
+}
+
+/// Returns the bytes that the publisher's line has sent, and those that her node has relayed.
+async fn count_publishers_bytes(circle: &Circle) -> anyhow::Result<(f64, f64)> {
+    let relayed = circle.nodes[PUBLISHER].status().await?.relayed_bytes;
+    Ok((circle.hosts[PUBLISHER].count_sent()? as f64, relayed as f64))
 }
 
 /// Times a case, and prints which line has limited it. Returns the seconds, and the albums that each line has uploaded.

@@ -17,7 +17,7 @@ const MAX_TRIED_KEEPERS: usize = 2;
 const MAX_LETDOWNS: u32 = 3;
 /// Pauses before a keeper is asked again.
 const RETRY: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(30) };
-/// A stream that has brought so many bytes was useful. If it breaks, a relay is the likely cause.
+/// A stream that has brought so many bytes was useful. If it breaks or falls silent, a relay is the likely cause.
 const USEFUL_BYTES: u64 = 512 * 1024;
 /// Waiting time that shows the speed of a source.
 const SAMPLE_TIME: Duration = Duration::from_secs(5);
@@ -235,7 +235,7 @@ impl SourceChoice {
         match (self.current, ending) {
             (Source::Listed, Ending::Refused | Ending::Faulty) => self.record_faulty_row(now),
             (Source::Listed, _) => {}
-            (_, Ending::Broken) if self.received >= USEFUL_BYTES => {}
+            (_, Ending::Broken | Ending::Silent) if self.received >= USEFUL_BYTES => {}
             (Source::Publisher, _) => self.has_publisher_failed = true,
             (Source::Growing(keeper), Ending::Unanswered) => self.avoid(keeper, 0, now),
             (Source::Growing(keeper), Ending::Broken | Ending::Silent | Ending::Refused) => self.avoid(keeper, 1, now),

@@ -140,6 +140,16 @@ fn liars_cost_a_bounded_number_of_tries() {
 }
 
 #[test]
+fn a_keeper_keeps_a_download_whose_useful_stream_breaks_or_falls_silent() {
+    let mut download = Download::begin();
+    for ending in [Ending::Broken, Ending::Silent].repeat(MAX_LETDOWNS as usize) {
+        download.choice.record_sample(Sample { bytes: USEFUL_BYTES, waited: SAMPLE_TIME });
+        assert_eq!(download.end(ending), Source::Growing(download.keeper));
+    }
+    assert_eq!(download.end(Ending::Silent), Source::Listed, "the last stream has brought nothing");
+}
+
+#[test]
 fn a_download_leaves_a_slow_whole_copy_if_the_publisher_is_listed() {
     let mut download = Download::begin_at_whole_copy();
     download.offers.has_publisher = false;
