@@ -315,12 +315,13 @@ impl Context {
                 let _is_stopping = changes.changed().await;
                 continue;
             };
+            let mut allows_weak = self.allows_weak.subscribe();
             if self.is_among_few() && !queued.allow_weak {
                 let mut has_too_few = self.has_too_few.subscribe();
                 tokio::select! {
                     _ = changes.changed() => {}
                     _ = has_too_few.wait_for(|has_too_few| !has_too_few) => {}
-                    () = self.clock().sleep(RETRY_PAUSE) => {}
+                    _ = allows_weak.changed() => {}
                 }
                 continue;
             }

@@ -39,8 +39,8 @@ pub(super) type RowId = (LeaseId, [u8; 32]);
 pub(super) struct RevocationOffers {
     /// Its own and those of removed members, until they have an offer.
     queued: BTreeMap<RowId, RevocationRow>,
-    /// Each with the time since which a leader holds it.
-    offers: BTreeMap<RowId, (Offer, Instant)>,
+    /// Each with the time until which it stays listed at least, once a leader holds it.
+    offers: BTreeMap<RowId, (Offer, Option<Instant>)>,
     /// Its own, until a leader has held them.
     undelivered: BTreeMap<RowId, RevocationRow>,
 }
@@ -184,8 +184,9 @@ impl Context {
     pub(in crate::node) async fn keep_revoking(self: Arc<Self>) {
         let clock = self.clock();
         let (mut changes, mut clean_at) = (self.catalogue.watch(), clock.now());
+        let mut watcher = self.watcher.clone();
         loop {
-            self.announce_revocations();
+            let listed_until = self.announce_revocations();
             if clean_at <= clock.now() {
                 clean_at = clock.now() + CLEAN_EVERY;
                 let evicted = self.catalogue.leases.write().evict_revocations(self.today());
@@ -194,7 +195,13 @@ impl Context {
                 }
             }
             let is_idle = self.revocations.lock().offers.is_empty();
-            let _is_late = clock.timeout(if is_idle { CLEAN_EVERY } else { LISTED_FOR / 4 }, changes.changed()).await;
+            tokio::select! {
+                biased;
+                _ = changes.changed() => {}
+                // A leader may hold an offer now.
+                Ok(()) = watcher.changed(), if !is_idle => {}
+                () = clock.sleep_until(listed_until.map_or(clean_at, |time| time.min(clean_at))) => {}
+            }
             let has_own = !self.revocations.lock().queued.is_empty();
             // The random delay protects anonymity.
             clock.sleep(if has_own { GATHER_FOR } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
@@ -217,9 +224,10 @@ impl Context {
         }
     }
 
-    /// Announces this node's new revocations, and those of listed copies, unless somebody else does.
-    fn announce_revocations(&self) {
-        let clock = self.clock();
+    /// Announces this node's new revocations, and those of listed copies, unless somebody else does. Returns when the next has been
+    /// listed for long enough.
+    fn announce_revocations(&self) -> Option<Instant> {
+        let now = self.clock().now();
         let (due, listed) = {
             let leases = self.catalogue.leases.read();
             (leases.list_due_revocations(), leases.list_announced_revocations())
@@ -228,11 +236,13 @@ impl Context {
         let mut revocations = self.revocations.lock();
         revocations.list_undelivered();
         let RevocationOffers { queued, offers, .. } = &mut *revocations;
-        offers.retain(|id, (offer, held_since)| {
-            if offer.state() != OfferState::Held {
-                *held_since = clock.now();
+        offers.retain(|id, (offer, listed_until)| {
+            if offer.state() == OfferState::Held {
+                listed_until.get_or_insert(now + LISTED_FOR);
+            } else {
+                *listed_until = None;
             }
-            due.contains_key(id) || clock.elapsed(*held_since) < LISTED_FOR
+            due.contains_key(id) || listed_until.is_none_or(|time| now < time)
         });
         let mut unlisted = due.into_iter().filter(|((_, digest), _)| !listed.contains(digest));
         while offers.len() < MAX_ANNOUNCED
@@ -242,8 +252,9 @@ impl Context {
             let expiry_day = choose_last_day(self.today());
             let announcement = Announcement { secret: rand::random(), payload: row.encode(), expiry_day };
             // All members pass revocations on, so one says nothing about this node.
-            let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), clock.now());
+            let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), None);
             offers.entry(id).or_insert_with(offer);
         }
+        offers.values().filter_map(|(_, listed_until)| *listed_until).filter(|time| now < *time).min()
     }
 }

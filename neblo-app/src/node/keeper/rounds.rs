@@ -89,6 +89,13 @@ impl Rounds {
         if self.running.len().saturating_sub(checks) < MAX_JOBS { self.queue.pop() } else { None }
     }
 
+    /// Returns when the next pause ends that still ran at the time `after`.
+    fn find_deadline(&self, after: Instant) -> Option<Instant> {
+        let serves_at = self.connected_at.map(|since| since + REVOCATIONS_ARRIVE_WITHIN);
+        let retries = self.failures.values().map(|failure| failure.retry_at);
+        retries.chain(serves_at).filter(|time| *time > after).min()
+    }
+
     fn is_due(&self, id: LeaseId, leases: &Leases, now: Instant) -> bool {
         let is_over = |failure: &Failure| failure.retry_at <= now || leases.rows(id).count() > failure.rows;
         self.failures.get(&id).is_none_or(is_over)
@@ -100,6 +107,7 @@ impl Keeper {
     pub(in crate::node) async fn keep_copies(self) {
         let clock = self.node.clock();
         let (mut changes, mut rounds) = (self.node.catalogue.watch(), Rounds::default());
+        let mut watcher = self.node.watcher.clone();
         let mut jobs = JoinSet::new();
         let (mut next_round, mut earliest) = (clock.now(), clock.now());
         loop {
@@ -116,6 +124,7 @@ impl Keeper {
             tokio::select! {
                 Some(Ok((id, result))) = jobs.join_next() => self.record_result(&mut rounds, id, result),
                 _ = changes.changed() => {}
+                Ok(()) = watcher.changed(), if self.is_on() => {}
                 () = self.shared.wake.notified() => {}
                 () = clock.sleep_until(next_round) => {
                     let began = clock.now();
@@ -126,7 +135,7 @@ impl Keeper {
                     let has_work = self.is_on() || !self.copies().list_leftovers().is_empty();
                     let is_idle = !has_work && !self.state().offered.has_stale();
                     let interval = if is_idle { IDLE_ROUND_EVERY } else { ROUND_EVERY };
-                    next_round = (began + interval).max(earliest);
+                    next_round = rounds.find_deadline(began).into_iter().fold(began + interval, Ord::min).max(earliest);
                     continue;
                 }
             }

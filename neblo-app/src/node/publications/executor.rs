@@ -143,6 +143,7 @@ impl Executor {
             now: node.clock().now(),
             unix: node.now(),
             window_day: node.find_window_day(),
+            next_batch: node.find_next_batch(),
             attendance: &attendance,
             keepers: &keepers,
             is_cut_off: node.is_cut_off(),

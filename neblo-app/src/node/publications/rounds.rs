@@ -13,11 +13,9 @@ use super::{
 };
 use crate::{node::publications::Publications, problem::NodeProblem, storage::store::PublicationRow, tasks};
 
-/// Interval of rounds without a change. They compare leases and batches with the network's date, which can jump.
-///
-/// Pauses between rounds take ten times as long as the last one, and at least `LEAST_PAUSE`.
-const ROUND_EVERY: Duration = Duration::from_secs(30);
+/// Pauses between rounds take ten times as long as the last one, within these bounds. A round then waits for a change or a deadline.
 const LEAST_PAUSE: Duration = Duration::from_millis(200);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// Most visits at once.
 const MAX_VISITS: usize = 4;
 /// A look at the sources is repeated if the node joins more than this time after it.
@@ -81,6 +79,7 @@ impl Publications {
             (self.node.clock(), self.node.catalogue.watch(), self.node.keepers.subscribe());
         let (mut attendance, mut first_round) = (self.node.attendance.subscribe(), None);
         let mut has_too_few = self.node.has_too_few.subscribe();
+        let mut allows_weak = self.node.allows_weak.subscribe();
         let mut watcher = self.node.watcher.clone();
         loop {
             let (began, session) = (clock.now(), attendance.borrow_and_update().find_start());
@@ -90,22 +89,23 @@ impl Publications {
             let has_holder = self.has_any_for_later() && !self.node.list_holding_keepers().await.is_empty();
             let (executor, rows, round) =
                 (self.executor.clone(), self.list_rows(), Round { loaded_at, is_first, has_holder });
-            if !rows.is_empty() {
+            let has_rows = !rows.is_empty();
+            if has_rows {
                 let run = move |row| executor.take_turn(|turn| turn.run_round(row, round));
                 let _is_stopping = tasks::spawn_blocking(move || rows.into_iter().for_each(run)).await;
             }
-            clock.sleep(clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, ROUND_EVERY)).await;
-            let due = self.executor.select(|slot| slot.record.due_at).into_iter().fold(began + ROUND_EVERY, Ord::min);
-            let awaits_key = !self.executor.select(|slot| slot.record.new_key.map(drop)).is_empty();
+            clock.sleep(clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, LONGEST_PAUSE)).await;
+            let due = self.executor.select(|slot| slot.record.due_at).into_iter().min();
             tokio::select! {
                 _ = changes.changed() => {}
                 _ = keepers.changed() => {}
                 _ = attendance.changed() => {}
                 _ = has_too_few.changed() => {}
-                // A leader may hold the row with the new key now.
-                Ok(()) = watcher.changed(), if awaits_key => {}
+                _ = allows_weak.changed() => {}
+                // A leader may hold a row with a new key now, or the date may have jumped.
+                Ok(()) = watcher.changed(), if has_rows => {}
                 () = self.executor.needs_round.notified() => {}
-                () = clock.sleep_until(due) => {}
+                () = clock.sleep_until(due.unwrap_or(began)), if due.is_some() => {}
             }
         }
     }

@@ -29,6 +29,16 @@ const GONE_FOR: Duration = Duration::from_secs(3_600);
 /// Most rows withdrawn in one round, so that they do not crowd out announcements.
 const AT_ONCE: usize = 128;
 
+/// The result of one round.
+enum Progress {
+    /// No withdrawal is saved.
+    Done,
+    /// The catalogue has none of the saved rows.
+    Unlisted,
+    /// It has some, and a leader has taken so many withdrawals.
+    Sent(usize),
+}
+
 impl Publications {
     /// Withdraws saved rows until the node stops.
     pub(super) async fn keep_withdrawing(&self) {
@@ -38,33 +48,41 @@ impl Publications {
         let (mut gone_since, mut rounds) = (BTreeMap::new(), 0u32);
         loop {
             clock.sleep(PAUSE.first).await;
-            match self.withdraw_listed(&mut gone_since).await {
-                Ok(None) => {
-                    self.executor.has_withdrawals.notified().await;
-                    rounds = 0;
-                    continue;
+            let mut changes = self.node.catalogue.watch();
+            let progress = self.withdraw_listed(&mut gone_since).await;
+            rounds = match &progress {
+                Ok(Progress::Done | Progress::Sent(AT_ONCE)) => 0,
+                Ok(_) => rounds.saturating_add(1),
+                Err(problem) => {
+                    tracing::debug!(target: "neblo", %problem, "cannot withdraw rows yet");
+                    rounds
                 }
-                Ok(Some(AT_ONCE)) => rounds = 0,
-                Ok(Some(_)) => rounds = rounds.saturating_add(1),
-                Err(problem) => tracing::debug!(target: "neblo", %problem, "cannot withdraw rows yet"),
-            }
-            if clock.timeout(PAUSE.after(rounds), self.executor.has_withdrawals.notified()).await.is_ok() {
-                rounds = 0;
+            };
+            let forgets_at = gone_since.values().min().map(|since| *since + GONE_FOR);
+            let next_round = async {
+                clock.sleep(PAUSE.after(rounds)).await;
+                match (progress, forgets_at) {
+                    (Ok(Progress::Done), _) => std::future::pending().await,
+                    (Ok(Progress::Unlisted), Some(time)) => drop(clock.timeout_at(time, changes.changed()).await),
+                    (Ok(Progress::Unlisted), None) => drop(changes.changed().await),
+                    (Ok(Progress::Sent(_)) | Err(_), _) => {}
+                }
+            };
+            tokio::select! {
+                biased;
+                () = self.executor.has_withdrawals.notified() => rounds = 0,
+                () = next_round => {}
             }
         }
     }
 
-    /// Withdraws rows that the catalogue still has, and returns their number. `None` if no withdrawal is saved.
-    async fn withdraw_listed(
-        &self,
-        gone_since: &mut BTreeMap<[u8; 32], Instant>,
-    ) -> Result<Option<usize>, NodeProblem> {
-        let clock = self.node.clock();
+    /// Withdraws rows that the catalogue still has.
+    async fn withdraw_listed(&self, gone_since: &mut BTreeMap<[u8; 32], Instant>) -> Result<Progress, NodeProblem> {
         let today = self.node.today();
         let saved = self.executor.run(move |turn| turn.list_withdrawals(today)).await?;
         if saved.is_empty() {
             gone_since.clear();
-            return Ok(None);
+            return Ok(Progress::Done);
         }
         // A node that is alone, or still loads, knows nothing about the circle's list.
         let is_ready = self.node.handle().clone().with_weak_anonymity(true).ready().await.is_ok();
@@ -84,16 +102,21 @@ impl Publications {
                 .collect::<Vec<_>>())
         });
         let (gone, listed): (Vec<_>, Vec<_>) = finding.await?.into_iter().partition(|(_, hits)| hits.is_empty());
-        let since = |key| gone_since.get(&key).copied().unwrap_or_else(|| clock.now());
+        let now = self.node.clock().now();
+        let since = |key| gone_since.get(&key).copied().unwrap_or(now);
         *gone_since = gone.iter().filter(|_| is_whole).map(|(it, _)| (it.secret_key, since(it.secret_key))).collect();
         let done: Vec<_> =
-            gone_since.iter().filter(|(_, since)| clock.elapsed(**since) > GONE_FOR).map(|(key, _)| *key).collect();
+            gone_since.iter().filter(|(_, since)| now >= **since + GONE_FOR).map(|(key, _)| *key).collect();
         if !done.is_empty() {
+            gone_since.retain(|_, since| now < *since + GONE_FOR);
             self.node.store().run(move |store| store.remove_withdrawals(&done)).await?;
+        }
+        if listed.is_empty() {
+            return Ok(Progress::Unlisted);
         }
         let rows = listed.into_iter().flat_map(|(withdrawal, hits)| hits.into_iter().map(move |hit| (withdrawal, hit)));
         let withdrawn = join_all(rows.take(AT_ONCE).map(|(withdrawal, hit)| self.withdraw_row(withdrawal, hit))).await;
-        Ok(Some(withdrawn.into_iter().filter(|is_sent| *is_sent).count()))
+        Ok(Progress::Sent(withdrawn.into_iter().filter(|is_sent| *is_sent).count()))
     }
 
     async fn withdraw_row(&self, Withdrawal { secret_key, allow_weak, .. }: Withdrawal, hit: Hit) -> bool {

@@ -45,7 +45,7 @@ impl Behaviour {
         let status = self.node.status();
         #[cfg(test)]
         let status = self.watchers.scripted_status.clone().unwrap_or(status);
-        Facts::new(status, &self.details(), sleeps, offer_answers)
+        Facts::new(status, &self.details(), sleeps, offer_answers, self.time.ahead())
     }
 
     #[cfg(test)]

@@ -51,10 +51,12 @@ pub(crate) struct Facts {
     paths_ready: Vec<Purpose>,
     /// Counts the leaders' answers to offers.
     offer_answers: u64,
+    holders: Vec<Vec<u8>>,
+    clock_ahead: i64,
 }
 
 impl Facts {
-    pub(crate) fn new(status: Status, details: &Details, sleeps: Sleeps, offer_answers: u64) -> Self {
+    pub(crate) fn new(status: Status, details: &Details, sleeps: Sleeps, offer_answers: u64, clock_ahead: i64) -> Self {
         let members = if sleeps.has_just_woken { &[] } else { details.members.as_slice() };
         let snapshot = Snapshot {
             state: State::derive(&status, details, false, sleeps.has_just_woken),
@@ -71,6 +73,8 @@ impl Facts {
             is_ready: status.ready,
             paths_ready: status.paths_ready,
             offer_answers,
+            holders: details.holders.clone(),
+            clock_ahead,
         }
     }
 
@@ -96,8 +100,8 @@ impl Watcher {
         Snapshot { state, ..facts.snapshot.clone() }
     }
 
-    /// Waits for a change since the last wait. The node's paths, its number of successors and the states of its
-    /// [offers](super::Offer::state) count too.
+    /// Waits for a change since the last wait. The node's paths, its number of successors, the states of its
+    /// [offers](super::Offer::state), the holders of posts and the [network's clock](Handle::clock_ahead) count too.
     ///
     /// # Errors
     ///

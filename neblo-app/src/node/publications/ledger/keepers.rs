@@ -56,6 +56,9 @@ impl Step<'_> {
             self.record.kept.iter_mut().for_each(|kept| *kept = Kept::default());
         }
         let holders = self.plan_visits(&lessor, round.is_first);
+        if let Some(first_copy_at) = lessor.first_copy_at {
+            self.wake_at_unix(first_copy_at.saturating_add(WAIT_FOR_KEEPERS));
+        }
         if is_covered(&lessor, &holders, self.at.keepers, self.at.unix) {
             // Among few, the end of a row or of an earlier version would name its publisher.
             if self.record.is_among_few && self.record.row.is_some() {
@@ -153,7 +156,7 @@ impl Step<'_> {
         let time = planned.unwrap_or_else(|| self.at.now + self.rng.random_range(Duration::ZERO..=within));
         if self.at.now < time {
             self.record.renews_at = Some(time);
-            return;
+            return self.wake_at(time);
         }
         lessor.renew(today, self.rng);
         self.record.due_at = Some(self.at.now);
@@ -180,12 +183,18 @@ impl Step<'_> {
         let is_held = lessor.find_confirmed_day() == Some(lessor.last_day);
         self.revoke_predecessors_if_deposited();
         let is_listed = self.at.leases.holders(lessor.id()).any(|(holder, _)| holder.is_whole);
-        let is_lost = !is_listed && later.batch.unwrap_or(0).saturating_add(LOST_AFTER.as_secs()) < self.at.unix;
+        let lost_at = later.batch.unwrap_or(0).saturating_add(LOST_AFTER.as_secs());
+        let is_lost = !is_listed && lost_at <= self.at.unix;
+        self.wake_at_unix(lost_at);
+        // The day of the last batch changes only with a batch.
+        if self.at.window_day != self.at.today() {
+            self.wake_at_unix(self.at.next_batch);
+        }
         let is_needed = !is_held || is_lost || lessor.is_renewal_due(self.at.window_day);
         let may_start = has_holder
             && self.record.may_show_news()
             && !self.record.is_among_few
-            && self.record.deposits.paused_until <= Some(self.at.now);
+            && self.record.deposits.paused_until.is_none_or(|time| self.is_due(time));
         if is_needed && may_start && !std::mem::replace(&mut self.record.deposits.is_running, true) {
             self.record.deposits.paused_until = is_held.then(|| self.at.now + LOST_AFTER);
             self.actions.push(Action::Start(Job::Deposit));

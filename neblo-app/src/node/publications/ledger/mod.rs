@@ -46,6 +46,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
         Event::Published => step.record.is_checked = true,
         Event::Round(round) => {
             step.record.due_at = None;
+            step.wake_tomorrow();
             step.revoke_if_removed();
             step.end_wait_if_due();
             step.review_keepers(round);

@@ -49,6 +49,9 @@ impl Step<'_> {
         let today = self.at.today();
         let wanted = self.choose_row();
         self.record.failed_row.take_if(|failed| Some(failed.row) != wanted || failed.retries_at <= self.at.now);
+        if let Some(failed) = &self.record.failed_row {
+            self.wake_at(failed.retries_at);
+        }
         let row = wanted.filter(|_| self.record.failed_row.is_none());
         let is_new = row != self.record.row;
         if is_new {

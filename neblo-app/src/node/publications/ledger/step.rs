@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 use neblo_behaviour::swarm::Hit;
@@ -24,6 +24,7 @@ use crate::{
 
 /// Least lifetime of a row in days, unless it is renewed.
 const LIFETIME_DAYS: u32 = 30;
+const DAY_SECONDS: u64 = 86_400;
 
 /// The time, and what the node knows of its network.
 pub(in crate::node) struct Situation<'a> {
@@ -32,6 +33,8 @@ pub(in crate::node) struct Situation<'a> {
     pub(crate) unix: u64,
     /// The day of the last batch.
     pub(crate) window_day: u32,
+    /// The time of the next batch, in seconds since 1970.
+    pub(crate) next_batch: u64,
     pub(crate) attendance: &'a Attendance,
     pub(crate) keepers: &'a Keepers,
     pub(crate) leases: &'a Leases,
@@ -45,7 +48,7 @@ pub(in crate::node) struct Situation<'a> {
 
 impl Situation<'_> {
     pub(super) fn today(&self) -> u32 {
-        u32::try_from(self.unix / 86_400).unwrap_or(u32::MAX)
+        u32::try_from(self.unix / DAY_SECONDS).unwrap_or(u32::MAX)
     }
 
     /// Returns the last day of a row from today. It is the same for all of one month, so it links none of them.
@@ -54,7 +57,7 @@ impl Situation<'_> {
     }
 }
 
-/// A regular look at all records.
+/// A look at all records, after a change or at a time that one has asked for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Round {
     /// When the catalogue had first loaded in this session. `None` while it loads.
@@ -214,6 +217,18 @@ impl Step<'_> {
 
     pub(super) fn wake_at(&mut self, time: Instant) {
         self.record.due_at = Some(self.record.due_at.unwrap_or(time).min(time));
+    }
+
+    /// Asks for a round at midnight. Leases and rows count in days.
+    pub(super) fn wake_tomorrow(&mut self) {
+        self.wake_at_unix((self.at.unix / DAY_SECONDS + 1).saturating_mul(DAY_SECONDS));
+    }
+
+    /// Asks for a round at a time of the network's clock, unless that is past. A jump of that clock causes a round too.
+    pub(super) fn wake_at_unix(&mut self, unix: u64) {
+        if unix > self.at.unix {
+            self.wake_at(self.at.now + Duration::from_secs((unix - self.at.unix).min(DAY_SECONDS)));
+        }
     }
 
     /// Returns whether a time has come. Otherwise, it asks for a round then.

@@ -28,8 +28,8 @@ use crate::{
 
 /// Seconds since 1970 at the start of each story.
 pub(super) const START: u64 = 22_000 * DAY;
-/// Longest pause between rounds. A node has more of them, but the ledger must not rely on that.
-const ROUND_EVERY: u64 = 5 * MINUTE;
+/// Interval of checks of the source. Rounds follow only the story's events, and the times that the ledger asks for.
+const CHECK_EVERY: u64 = 5 * MINUTE;
 const EDITED_FILE: Root = [1; 32];
 const DELETED_FILE: Root = [2; 32];
 
@@ -155,6 +155,7 @@ impl Publisher {
             now: self.to_instant(self.time),
             unix,
             window_day: (BatchSchedule::default().find_last(unix) / DAY) as u32,
+            next_batch: BatchSchedule::default().find_next(unix),
             attendance: &self.attendance,
             keepers: &self.keepers,
             leases: &self.leases,
@@ -335,12 +336,15 @@ impl Publisher {
     /// Lets this many seconds pass, with checks and rounds.
     pub(super) fn run(&mut self, seconds: u64) {
         let end = self.time + seconds;
+        let mut due = self.time;
         while self.time < end {
             self.check_source();
-            while self.run_round() {}
+            if due <= self.time {
+                while self.run_round() {}
+                due = self.record.due_at.map_or(end, |due| (due - self.start).as_secs());
+            }
             self.note(Fact::Rested(self.describe_rest()));
-            let due = self.record.due_at.map_or(end, |due| (due - self.start).as_secs());
-            self.time = due.clamp(self.time + 1, end.min(self.time + ROUND_EVERY));
+            self.time = due.clamp(self.time + 1, end.min(self.time + CHECK_EVERY));
         }
     }
 
