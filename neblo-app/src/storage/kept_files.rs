@@ -247,7 +247,7 @@ impl KeptFiles {
 
 fn read_file(path: &Path, max_len: usize) -> Option<Vec<u8>> {
     fs::metadata(path).ok().filter(|found| found.is_file() && found.len() <= max_len as u64)?;
-    fs::read(path).ok()
+    fs::read(path).inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read a file of a copy")).ok()
 }
 
 /// Reads the hash with which a name begins.

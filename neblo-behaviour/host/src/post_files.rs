@@ -24,7 +24,13 @@ impl PostFiles {
 
     /// Does the work of [`Storage::load_posts`](crate::Storage::load_posts). It skips files that it cannot read.
     pub fn load(&self) -> Vec<Vec<u8>> {
-        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let entries = fs::read_dir(&self.0).inspect_err(|error| {
+            // The first post creates the folder.
+            if error.kind() != std::io::ErrorKind::NotFound {
+                tracing::warn!(target: "neblo", %error, "cannot read the folder of saved posts");
+            }
+        });
+        let entries = entries.into_iter().flatten().flatten();
         let is_record = |entry: &fs::DirEntry| {
             let name = entry.file_name().to_string_lossy().into_owned();
             // A crash may have left a temporary file.

@@ -34,7 +34,9 @@ impl RenamedFiles {
         if let Some((_, root)) = self.0.lock().get(path).filter(|(before, _)| *before == stamp) {
             return Some(*root);
         }
-        let root = blake3::Hasher::new().update_reader(File::open(path).ok()?).ok()?.finalize().into();
+        let hashed = File::open(path).and_then(|file| Ok(blake3::Hasher::new().update_reader(file)?.finalize()));
+        let hashed = hashed.inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read a file that may be renamed"));
+        let root = hashed.ok()?.into();
         self.0.lock().insert(path.to_owned(), (stamp, root));
         Some(root)
     }
