@@ -35,7 +35,8 @@ impl RenamedFiles {
             return Some(*root);
         }
         let hashed = File::open(path).and_then(|file| Ok(blake3::Hasher::new().update_reader(file)?.finalize()));
-        let hashed = hashed.inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read a file that may be renamed"));
+        let hashed = hashed
+            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read a file that may be renamed"));
         let root = hashed.ok()?.into();
         self.0.lock().insert(path.to_owned(), (stamp, root));
         Some(root)

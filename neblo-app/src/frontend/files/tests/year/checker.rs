@@ -44,7 +44,7 @@ pub(super) enum Fact {
     UnpublishedCalmly {
         is_confirmed: bool,
     },
-    /// From `gone_at` on, it must be gone. It is `None` only if a keeper was away or the publisher's clock was wrong, and she was warned.
+    /// From `gone_at` on, it must be gone. It is `None` only if the story has given a cause for a delay, and its publisher was warned.
     Unpublished {
         gone_at: Option<u64>,
     },
