@@ -4,8 +4,8 @@
 //! |---|---|
 //! | nothing, or a file that it wrote | puts the new file there |
 //! | nothing, because the user has removed a file with these bytes | leaves it so |
-//! | a file, link or folder of the user | leaves that alone, and puts the new file beside it |
-//! | a folder of an earlier version; or a file in the way of a new folder | renames that |
+//! | a file or link of the user, or a folder that has replaced the follower's file | leaves that alone, and puts the new file beside it |
+//! | any other folder, even one of the user; or a file in the way of a new folder | renames that to `name (old)` |
 //!
 //! It deletes nothing. It moves a file that it wrote if the version has these bytes under another name only.
 //! It writes through a link that the user has put in place of a folder.
