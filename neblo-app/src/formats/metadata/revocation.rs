@@ -153,6 +153,15 @@ impl RevocationRow {
         encoded.unwrap_or_default()
     }
 
+    /// Encodes it with a wrong signature. The last byte of each row belongs to one.
+    #[cfg(test)]
+    pub(crate) fn encode_forged(&self) -> Vec<u8> {
+        let mut bytes = self.encode();
+        *bytes.last_mut().unwrap() ^= 1;
+        assert_eq!(Self::decode_unverified(&bytes).map(|row| row.id), Some(self.id));
+        bytes
+    }
+
     /// Tells it from the other rows of its version.
     pub(crate) fn digest(&self) -> [u8; 32] {
         blake3::hash(&self.encode()).into()

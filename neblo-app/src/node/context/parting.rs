@@ -102,3 +102,47 @@ impl Context {
         true
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::{context::session::Session, tests::start_node};
+
+    fn run_as_member(test: impl AsyncFnOnce(&Arc<Context>)) {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let context = &node.service().node;
+            context.attendance.send_replace(Attendance::Here(Session::begin([1; 32], context.clock().now(), true)));
+            test(context).await;
+        });
+    }
+
+    #[test]
+    fn a_parting_revocation_needs_its_signature() {
+        run_as_member(async |member| {
+            let row = RevocationRow::sign([1; 32], 7, member.today(), true);
+            let is_revoked = || member.catalogue.leases.read().find_revocation(row.id).is_some();
+            let mut unknown = (0, 0);
+            assert!(!member.take_parting_revocation(&row.encode_forged(), &mut unknown).await);
+            assert!(!is_revoked());
+            assert!(member.take_parting_revocation(&row.encode(), &mut unknown).await);
+            assert!(is_revoked());
+        });
+    }
+
+    #[test]
+    fn a_member_takes_32_revocations_of_unknown_versions_in_a_day() {
+        run_as_member(async |member| {
+            let sign = |serial| RevocationRow::sign([1; 32], serial, member.today(), true).encode();
+            let mut unknown = (0, 0);
+            for serial in 0..32 {
+                assert!(member.take_parting_revocation(&sign(serial), &mut unknown).await);
+            }
+            assert!(!member.take_parting_revocation(&sign(32), &mut unknown).await);
+            assert!(member.take_parting_revocation(&sign(0), &mut unknown).await, "it knows this version");
+            let mut of_yesterday = (unknown.0 - 1, unknown.1);
+            assert!(member.take_parting_revocation(&sign(32), &mut of_yesterday).await);
+        });
+    }
+}

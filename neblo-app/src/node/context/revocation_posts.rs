@@ -421,6 +421,7 @@ impl Context {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::tests::start_node;
 
     #[test]
     fn a_post_follows_the_try_to_tell_the_keeper_and_goes_at_once_only_while_nobody_has_seen_the_copy() {
@@ -431,5 +432,22 @@ mod tests {
         let held = Queued { is_held: true, ..tried.clone() };
         assert_eq!([9, 10].map(|now| held.choose_post(now)), [Some(Post::AtOnce), None]);
         assert_eq!(Queued { untold: BTreeSet::new(), ..tried }.choose_post(0), Some(Post::WithBatch));
+    }
+
+    #[test]
+    fn among_few_only_a_revocation_with_consent_is_tried_at_its_keepers() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let context = &node.service().node;
+            for allow_weak in [false, true] {
+                let row = RevocationRow::sign([1; 32], allow_weak.into(), context.today(), true);
+                let digits = hex::encode(row.encode());
+                let queued = Queued { allow_weak, untold: ["keeper".to_owned()].into(), ..Queued::default() };
+                context.queue_revocations(vec![(row, queued.clone())]).unwrap();
+                context.tell_keepers(digits.clone(), queued).await;
+                assert_eq!(context.batch_revocations.all.lock()[&digits].was_tried, allow_weak);
+            }
+        });
     }
 }

@@ -258,3 +258,33 @@ impl Context {
         offers.values().filter_map(|(_, listed_until)| *listed_until).filter(|time| now < *time).min()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::start_node;
+
+    fn check_signature_is_needed(take: impl AsyncFn(&Arc<Context>, Vec<u8>)) {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let context = &node.service().node;
+            let row = RevocationRow::sign([1; 32], 7, context.today(), true);
+            let is_revoked = || context.catalogue.leases.read().find_revocation(row.id).is_some();
+            take(context, row.encode_forged()).await;
+            assert!(!is_revoked());
+            take(context, row.encode()).await;
+            assert!(is_revoked());
+        });
+    }
+
+    #[test]
+    fn a_revocation_of_a_kept_copy_needs_its_signature() {
+        check_signature_is_needed(async |context, row| context.restore_revocations(vec![row]).await);
+    }
+
+    #[test]
+    fn a_revocation_of_an_unknown_version_needs_its_signature() {
+        check_signature_is_needed(async |context, row| context.add_untrusted_revocations(vec![row]).await);
+    }
+}

@@ -189,3 +189,61 @@ impl Leases {
         self.iter().filter(is_kept).map(|row| row.root).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use libp2p::identity::ed25519::Keypair;
+    use neblo_behaviour::protocol::Blob;
+
+    use super::*;
+
+    const ROW_KEY: [u8; 32] = [5; 32];
+    const OTHER_ROW_KEY: [u8; 32] = [6; 32];
+
+    fn read(payload: Vec<u8>) -> Option<KeepingRow> {
+        let payload = Blob::new(payload).unwrap();
+        let subgroup = OverlayAddr(0);
+        KeepingRow::read(&Hit { key: ROW_KEY, expiry_day: 0, payload, subgroup, registration: 0, reference: None })
+    }
+
+    #[test]
+    fn a_row_revokes_only_with_the_publishers_signature() {
+        for is_final in [true, false] {
+            let row = RevocationRow::sign([1; 32], 7, 100, is_final);
+            assert!(matches!(read(row.encode()), Some(KeepingRow::Revocation(_))));
+            assert!(read(row.encode_forged()).is_none());
+        }
+    }
+
+    #[test]
+    fn a_row_has_a_lease_only_for_the_metadata_that_was_signed() {
+        let photo = Metadata::file("photo.jpg".into(), [3; 32], 9);
+        let other = Metadata { root: [4; 32], ..photo.clone() };
+        let lease = Lease::sign([1; 32], 7, 100, &photo).unwrap();
+        let is_leased = |metadata: &Metadata| read(lease.add_to(&metadata.encode().unwrap()).unwrap()).is_some();
+        assert!(is_leased(&photo));
+        assert!(!is_leased(&other));
+    }
+
+    #[test]
+    fn nobody_can_copy_a_keepers_mark_into_another_row() {
+        let keeper = Keypair::generate();
+        assert!(matches!(read(KeeperMark::encode(&keeper, &ROW_KEY)), Some(KeepingRow::Keeper(..))));
+        assert!(read(KeeperMark::encode(&keeper, &OTHER_ROW_KEY)).is_none());
+    }
+
+    #[test]
+    fn the_mark_of_a_copy_counts_only_for_its_row_and_its_version() {
+        let keeper = Keypair::generate();
+        let photo = Metadata::file("photo.jpg".into(), [3; 32], 9);
+        let lease = Lease::sign([1; 32], 7, 100, &photo).unwrap();
+        let leased = lease.add_to(&photo.encode().unwrap()).unwrap();
+        let has_holder = |row_key: [u8; 32], id: LeaseId| {
+            let payload = CopyMark::sign(&keeper, &row_key, id, true).add_to(&leased).unwrap();
+            matches!(read(payload), Some(KeepingRow::Leased(row)) if row.holder.is_some())
+        };
+        assert!(has_holder(ROW_KEY, lease.id));
+        assert!(!has_holder(OTHER_ROW_KEY, lease.id));
+        assert!(!has_holder(ROW_KEY, LeaseId { serial: 8, ..lease.id }));
+    }
+}
