@@ -301,6 +301,16 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "runs in .ci/long-tests"]
+    fn a_manifest_with_over_two_million_folders_is_refused() {
+        // Each path has 500 folders of its own.
+        let list_files =
+            |count| (0..count).map(|number| entry(&format!("{number:04}/{}f", "a/".repeat(499)))).collect();
+        assert!(Manifest::new(list_files(4_000)).is_ok());
+        assert!(matches!(Manifest::new(list_files(4_001)), Err(ManifestError::Folders(2_000_000))));
+    }
+
+    #[test]
     fn without_empty_folders_the_encoding_is_that_of_version_0_1() {
         let bytes = Manifest::new(vec![entry("a")]).unwrap().encode().unwrap();
         let golden = format!("a26176016166 81a3 6170 6161 6172 5820{} 616c05", "01".repeat(32)).replace(' ', "");

@@ -102,4 +102,19 @@ mod tests {
         assert!(matches!(gone, Err(PartError::ReaderGone)), "{gone:?}");
         assert_eq!(target.present(), 65_536);
     }
+
+    #[test]
+    fn a_reader_gets_no_byte_that_differs_from_its_hash() {
+        let content = MemoryContent::new(vec![7; 40_000]);
+        let mut slice = Vec::new();
+        content.encode(0..40_000, &mut slice).unwrap();
+        let mut changed = slice.clone();
+        *changed.last_mut().unwrap() ^= 1;
+        let (sender, mut reader) = mpsc::channel(8);
+        let target = OrderedTarget::new(content.root(), 40_000, sender).unwrap();
+        assert!(target.write_slice(0..40_000, &changed).is_err());
+        assert!(reader.is_empty() && target.present() == 0);
+        target.write_slice(0..40_000, &slice).unwrap();
+        assert_eq!(reader.try_recv().unwrap(), [7; 40_000]);
+    }
 }
