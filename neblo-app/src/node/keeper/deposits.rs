@@ -155,3 +155,32 @@ impl Keeper {
         self.change(move |copies| copies.release_batch(released, next, today)).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::{keeper::copies::KeepOrder, tests::start_node};
+
+    #[test]
+    fn a_keeper_takes_no_deposit_whose_lease_has_ended_or_lasts_over_31_days() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let keeper = &node.service().keeper;
+            let order = KeepOrder::On { size: Some(1_000_000), dir: None };
+            keeper.change(|copies| copies.configure(order)).await.unwrap().unwrap();
+            keeper.change(|copies| copies.look_at_folder()).await.unwrap();
+            let photo = Metadata::file("photo.jpg".into(), [3; 32], 9);
+            let today = keeper.node.today();
+            for (last_day, answer) in [
+                (today - 1, DepositAnswer::Refused),
+                (today, DepositAnswer::Send),
+                (today + 31, DepositAnswer::Send),
+                (today + 32, DepositAnswer::Refused),
+            ] {
+                let lease = Lease::sign([1; 32], 7, last_day, &photo).unwrap();
+                assert_eq!(keeper.judge_deposit(lease, 0).await.unwrap(), answer, "day {last_day} on day {today}");
+            }
+        });
+    }
+}

@@ -12,7 +12,7 @@ use super::{
     copies::KeepOrder,
 };
 use crate::{
-    formats::metadata::lease::LeaseId,
+    formats::metadata::lease::{Lease, LeaseId},
     frontend::api::{KeeperTrouble, KeptState::*},
     storage::{content::MAX_SMALL, store::FILE_NAME},
 };
@@ -89,6 +89,50 @@ fn a_row_shows_a_renewal_only_from_the_next_grid_day_on() {
     assert_eq!(find_row(&lab, id), Some((28, 28)));
     lab.run_days(1);
     assert_eq!(find_row(&lab, id), Some((35, 35)));
+}
+
+/// Offers a copy a longer lease without a signature for that, one for more than a month, and then a true one.
+fn check_renewals(renew: impl Fn(&Lab, Lease)) {
+    let (mut lab, id, _) = keep_album(None);
+    let find_last_day = |lab: &Lab| lab.copies().find(id).unwrap().lease.last_day - FIRST_DAY;
+    lab.run_days(9);
+    let mut forged = lab.albums[0].sign();
+    forged.last_day = FIRST_DAY + 35;
+    renew(&lab, forged);
+    assert_eq!(find_last_day(&lab), 28, "it has taken a forged lease");
+    lab.renew(0, lab.today + 7);
+    renew(&lab, lab.albums[0].sign());
+    assert_eq!(find_last_day(&lab), 28, "it has taken a lease for 33 days");
+    lab.renew(0, lab.today);
+    renew(&lab, lab.albums[0].sign());
+    assert_eq!(find_last_day(&lab), 35);
+}
+
+#[test]
+fn a_visitor_renews_a_copy_only_with_a_signed_lease_for_a_month() {
+    check_renewals(|lab, lease| _ = lab.copies().renew(lease, lab.today));
+}
+
+#[test]
+fn a_deposit_renews_a_copy_only_with_a_signed_lease_for_a_month() {
+    check_renewals(|lab, lease| _ = lab.copies().renew_later(lease, u64::from(lab.today + 1) * 86_400, lab.today));
+}
+
+#[test]
+fn a_record_in_the_folder_counts_only_with_a_signed_lease() {
+    for is_forged in [false, true] {
+        let (mut lab, id, _) = keep_album(Some("disk"));
+        let disk = lab.make_folder("disk");
+        let files = lab.copies().folder().unwrap().find(&id.key);
+        lab.stop();
+        let mut record = files.read_records().unwrap().remove(0);
+        record.lease.last_day += u32::from(is_forged);
+        files.save_record(&record, true).unwrap();
+        lab.install("second");
+        lab.keep(SIZE, Some(&disk)).unwrap();
+        lab.run_round(0);
+        assert_eq!(lab.copies().find(id).is_none(), is_forged);
+    }
 }
 
 #[test]
