@@ -213,3 +213,31 @@ impl Context {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{config::Config, node::tests::start_node_with};
+
+    #[test]
+    fn each_wait_after_a_start_ends_at_a_time_of_its_own() {
+        const LONGEST: Duration = Duration::from_secs(60);
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let mut config = Config::default();
+            config.paths.return_within = LONGEST.as_secs();
+            let node = start_node_with(&net, dir.path(), config).await;
+            let began = net.elapsed();
+            let measure = async |_| {
+                node.service().node.wait_after_start().await;
+                net.elapsed() - began
+            };
+            let waits = BTreeSet::from_iter(futures::future::join_all((0..100).map(measure)).await);
+            let shortest = *waits.first().unwrap();
+            let longest = *waits.last().unwrap();
+            // Chance puts them all into one half of the time in one of 10^28 runs.
+            assert!(longest - shortest > LONGEST / 2, "{shortest:?} to {longest:?}");
+            assert!(longest <= JOINS_WITHIN + LONGEST + Duration::from_secs(1), "{longest:?}");
+        });
+    }
+}

@@ -3,7 +3,7 @@
 use neblo_behaviour::net::{Address, ListenOptions, Listener, Pause};
 
 use super::*;
-use crate::model::{ExposeRequest, GetOptions};
+use crate::model::{ExposeRequest, GetOptions, KeepRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -118,5 +118,28 @@ fn a_download_that_has_waited_for_an_hour_notices_its_publisher_within_a_minute(
         net.advance(61 * MINUTE).await;
         let _publisher = friends.start(4).await;
         assert!(net.wait_until(async || output.exists()).await < MINUTE);
+    });
+}
+
+#[test]
+fn a_keeper_that_returns_serves_nothing_until_revocations_have_had_six_seconds() {
+    neblo_testing::run(async |net| {
+        let (friends, mut nodes) = Friends::found(&net).await;
+        let is_serving =
+            async |keeper: &Files| keeper.node().service().keeper.list_askable().await.iter().any(|(_, grows)| !grows);
+        let keeper = nodes.pop().unwrap();
+        keeper.node().service().keeper.configure(KeepRequest::new(Some(100_000_000), None)).await.unwrap();
+        let source = friends.dir.path().join("notes.txt");
+        fs::write(&source, "calm").unwrap();
+        nodes[1].publish(&source).await.unwrap();
+        net.wait_until(async || is_serving(&keeper).await).await;
+        net.advance(MINUTE / 6).await;
+        keeper.leave().await;
+
+        let began = net.elapsed();
+        let keeper = friends.start(4).await;
+        net.wait_until(async || is_serving(&keeper).await).await;
+        let took = net.elapsed() - began;
+        assert!(took >= Duration::from_secs(6), "{took:?}");
     });
 }

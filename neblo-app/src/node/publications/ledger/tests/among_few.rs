@@ -10,9 +10,9 @@ use super::story::create_version;
 use super::{DAY, HOUR};
 use crate::node::context::{comeback::Attendance, session::Session};
 
-/// Returns a publisher whose keeper has a copy, and who is then left with fewer than four people.
-fn publish_and_shrink(is_later: bool) -> Publisher {
-    let mut rng = StdRng::seed_from_u64(1);
+/// Returns a publisher whose keeper has a copy.
+pub(super) fn publish_to_keeper(seed: u64, is_later: bool) -> Publisher {
+    let mut rng = StdRng::seed_from_u64(seed);
     let version =
         std::iter::repeat_with(|| create_version(is_later, &mut rng)).find(|version| version.lessor.is_some());
     let history = History { is_for_later: is_later, ..History::default() };
@@ -24,6 +24,12 @@ fn publish_and_shrink(is_later: bool) -> Publisher {
     publisher.apply(Event::Published);
     publisher.run(HOUR);
     assert_eq!(publisher.copies.len(), 1);
+    publisher
+}
+
+/// Returns such a publisher who is then left with fewer than four people.
+fn publish_and_shrink(is_later: bool) -> Publisher {
+    let mut publisher = publish_to_keeper(1, is_later);
     // A visit counts as news from the next session on.
     publisher.loaded_at = None;
     publisher.is_among_few = true;

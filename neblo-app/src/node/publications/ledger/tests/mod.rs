@@ -7,6 +7,7 @@ mod among_few;
 mod bad_histories;
 mod checker;
 mod publisher;
+mod renewals;
 mod story;
 
 use std::ops::Range;
