@@ -2,8 +2,11 @@
 
 mod comeback;
 mod crowd;
+mod forgeries;
+mod padding;
 #[cfg(all(unix, feature = "commands"))]
 mod programs;
+mod stand_in;
 mod year;
 
 use std::fs;
