@@ -136,6 +136,32 @@ async fn the_page_keeps_its_port_on_loopback() {
     assert!(!format!("{page:?}").contains(first.split_once('=').unwrap().1));
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn another_user_of_the_computer_is_refused_until_admitted() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    const OTHER_USER: u32 = 60_001;
+    let page = Page::new(Router::new().route("/v1/status", get(async || "fine")));
+    let address = page.open(None).await.unwrap();
+    let host = address.split('/').nth(2).unwrap();
+    for (user, guest, status) in
+        [(None, None, "200"), (Some(OTHER_USER), None, "403"), (Some(OTHER_USER), Some(OTHER_USER), "200")]
+    {
+        if let Some(guest) = guest {
+            page.admit_user(guest).await;
+        }
+        let mut socket = tokio::net::TcpStream::connect(host).await.unwrap();
+        if let Err(error) = std::os::unix::fs::fchown(&socket, user, None) {
+            return assert!(std::env::var_os("CI").is_none(), "only root can give a socket to another user: {error}");
+        }
+        socket.write_all(format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes()).await.unwrap();
+        let mut line = [0; 12];
+        socket.read_exact(&mut line).await.unwrap();
+        assert_eq!(String::from_utf8_lossy(&line), format!("HTTP/1.1 {status}"), "{user:?} with the guest {guest:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_secret_outlasts_a_restart_and_a_key_does_not() {
     let dir = tempfile::tempdir().unwrap();

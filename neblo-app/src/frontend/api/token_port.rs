@@ -108,3 +108,6 @@ async fn authenticate(
         _ => Ok(Caller(program)),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -14,6 +14,8 @@ mod frames;
 mod program;
 mod quota;
 mod registry;
+#[cfg(test)]
+mod tests;
 mod tokens;
 mod topics;
 mod watches;

@@ -1,0 +1,73 @@
+//! Tests whom the port for tokens lets in.
+
+use std::net::{Ipv4Addr, TcpStream};
+
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::serve_tokens;
+use crate::{
+    model::{Grant, NewToken},
+    node::{Node, tests::node},
+    tasks,
+};
+
+const HOST: &str = "Host: 127.0.0.1";
+/// The user who may use the token too.
+const GUEST: u32 = 60_001;
+
+struct Port {
+    granted: NewToken,
+    _node: Node,
+    _dir: TempDir,
+}
+
+impl Port {
+    async fn open() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let listen = vec!["table".to_owned()];
+        let grant =
+            Grant { name: "game".into(), dial: vec![], find: vec![], listen, topics: vec![], user: Some(GUEST) };
+        let granted = node.service().programs.tokens.grant(grant).await.unwrap();
+        tasks::spawn(serve_tokens(node.service().clone()));
+        Self { granted, _node: node, _dir: dir }
+    }
+
+    fn connect(&self) -> TcpStream {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, self.granted.port)).unwrap()
+    }
+}
+
+async fn is_served(socket: TcpStream, token: &str, headers: &str) -> bool {
+    socket.set_nonblocking(true).unwrap();
+    let mut socket = tokio::net::TcpStream::from_std(socket).unwrap();
+    let head = format!("GET /v1/framework HTTP/1.1\r\n{headers}\r\nAuthorization: Bearer {token}\r\n\r\n");
+    socket.write_all(head.as_bytes()).await.unwrap();
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).await.unwrap();
+    &status == b"HTTP/1.1 200"
+}
+
+#[tokio::test]
+async fn the_port_refuses_unknown_tokens_and_web_pages() {
+    let port = Port::open().await;
+    let token = &port.granted.token;
+    assert!(is_served(port.connect(), token, HOST).await);
+    assert!(!is_served(port.connect(), &format!("{token}0"), HOST).await);
+    assert!(!is_served(port.connect(), token, "Host: example.org").await);
+    assert!(!is_served(port.connect(), token, &format!("{HOST}\r\nOrigin: http://example.org")).await);
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_token_works_for_no_other_user_than_its_guest() {
+    let port = Port::open().await;
+    for user in [GUEST, GUEST + 1] {
+        let socket = port.connect();
+        if let Err(error) = std::os::unix::fs::fchown(&socket, Some(user), None) {
+            return assert!(std::env::var_os("CI").is_none(), "only root can give a socket to another user: {error}");
+        }
+        assert_eq!(is_served(socket, &port.granted.token, HOST).await, user == GUEST);
+    }
+}
