@@ -35,3 +35,5 @@ mod services;
 mod tunnels;
 mod typed;
 mod usage;
+#[cfg(target_os = "linux")]
+mod visit;

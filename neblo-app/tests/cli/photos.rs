@@ -1,4 +1,4 @@
-//! Tests photos on a computer where the decoder fails.
+//! Tests the decoder of photos: its sandbox, and a computer where it fails.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -70,4 +70,26 @@ fn a_fault_of_the_decoder_is_reported_and_heals() {
     net.restart(1);
     wait_until(SOON, "both albums have thumbnails", || (count_previews(&net.nodes[1]) == 2).then_some(()));
     assert!(net.nodes[1].status()["decoder_fault"].is_null());
+}
+
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[test]
+fn the_decoder_works_in_a_sandbox() {
+    use std::io::{Read, Write};
+    use std::process::Stdio;
+
+    // A container may have filters of its own, which all its processes inherit.
+    let count_filters = |process: &str| -> u32 {
+        let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        status.lines().find_map(|line| line.strip_prefix("Seccomp_filters:")).unwrap().trim().parse().unwrap()
+    };
+    let mut command = crate::harness::neblo();
+    let mut decoder = command.arg("--decode-thumbnail").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    decoder.stdin.take().unwrap().write_all(PHOTO).unwrap();
+    let mut thumbnail = Vec::new();
+    decoder.stdout.take().unwrap().read_to_end(&mut thumbnail).unwrap();
+    // The system keeps the status of a process until its parent has waited for it.
+    let filters = count_filters(&decoder.id().to_string());
+    assert!(decoder.wait().unwrap().success() && thumbnail.starts_with(&JPEG_START));
+    assert!(filters > count_filters("self"));
 }

@@ -203,3 +203,13 @@ fn a_try_refuses_the_same_files_as_cleaning() {
         assert_eq!(tried, try_cleaning(&std::fs::read(&file).unwrap()).err(), "{}", file.display());
     }
 }
+
+#[test]
+fn a_copy_that_still_has_a_name_is_refused() {
+    let mut tag = [&b"TAG"[..], &[0; 30], WRITER.as_bytes()].concat();
+    tag.resize(128, 0);
+    let add_tags = |count| [read("voice.flac"), tag.repeat(count)].concat();
+    assert!(!holds(&scrub(&add_tags(1)), WRITER));
+    // The cleaner takes 16 tags off the end, so only the inspection of its copy finds the last one.
+    assert_eq!(try_cleaning(&add_tags(17)).err().as_deref(), Some("it has traces that cannot be removed"));
+}
