@@ -82,3 +82,21 @@ pub fn sign_closing(key: &Keypair, chain: &Chain, code: CodeKey, members: &[Vec<
 fn derive_code_keys(seed: [u8; 16]) -> Option<SwarmKeys> {
     Keypair::ed25519_from_bytes(blake3::derive_key("neblo 1 code key", &seed)).ok().map(SwarmKeys::new)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nobody_gets_in_by_a_code_that_a_stranger_has_signed_in_the_founders_name() {
+        let [founder, stranger, newcomer] = [(); 3].map(|()| Keypair::generate_ed25519());
+        let chain = found(&founder);
+        let circle = Circle::new(chain.clone(), Vec::new());
+        let gets_in = |signer: &Keypair| {
+            let code = invite(signer, &chain, 1).unwrap();
+            accept(&newcomer, &code).is_some_and(|newcomers| admits(&founder, &circle, &newcomers))
+        };
+        assert!(gets_in(&founder));
+        assert!(!gets_in(&stranger));
+    }
+}

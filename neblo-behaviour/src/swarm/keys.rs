@@ -244,4 +244,15 @@ mod tests {
         assert!(!other.verify(&peer, &other.identity(), b"message", &other.sign(b"message")));
         assert!(!other.verify(&peer, b"", b"message", b""));
     }
+
+    #[test]
+    fn a_signature_of_a_code_is_valid_only_for_its_key_and_message() {
+        let keys = SwarmKeys::new(Keypair::generate_ed25519());
+        let other = SwarmKeys::new(Keypair::generate_ed25519());
+        let signature = keys.sign(b"message");
+        assert!(other.verify_key(&keys.identity(), b"message", &signature));
+        assert!(!other.verify_key(&keys.identity(), b"massage", &signature));
+        assert!(!other.verify_key(&other.identity(), b"message", &signature));
+        assert!(!other.verify_key(&keys.identity(), b"message", b""));
+    }
 }

@@ -247,6 +247,22 @@ fn no_machine_names_a_public_address_at_which_nobody_has_seen_it() {
 }
 
 #[test]
+fn a_code_names_no_hidden_home_and_the_ranking_says_why_an_address_is_withheld() {
+    let seen = vec![host(STABLE)];
+    for (disclosure, reason) in [
+        (Disclosure { reported: seen.clone(), ..Disclosure::default() }, None),
+        (Disclosure::default(), Some(AddressReason::Unseen)),
+        (Disclosure { hides_home: true, reported: seen, ..Disclosure::default() }, Some(AddressReason::Hidden)),
+    ] {
+        let facts = Facts { disclosure: Some(disclosure), ..make_laptop() };
+        let is_stable = |own: &OwnAddress| own.address == parse(STABLE);
+        let ranked = facts.rank_own().into_iter().find(is_stable).unwrap().reason;
+        assert_eq!([AddressReason::Unseen, AddressReason::Hidden].contains(&ranked).then_some(ranked), reason);
+        assert_eq!(facts.list_usable().iter().any(is_stable), reason != Some(AddressReason::Hidden));
+    }
+}
+
+#[test]
 fn a_server_that_only_its_own_nodes_have_seen_tells_them_loopback() {
     let mut facts = Facts { disclosure: Some(Disclosure::default()), ..Facts::default() };
     add_interface(&mut facts, "lo", &["127.0.0.1"]);

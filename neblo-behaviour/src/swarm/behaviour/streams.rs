@@ -100,7 +100,7 @@ impl Behaviour {
         }
     }
 
-    fn create_end_guard(&self, id: u64) -> EndGuard {
+    pub(in crate::swarm) fn create_end_guard(&self, id: u64) -> EndGuard {
         EndGuard::new(id, self.shared.clone())
     }
 
@@ -173,7 +173,7 @@ impl Behaviour {
     }
 
     /// Opens a stream to a peer and dials it first if necessary.
-    fn request_stream(&mut self, contact: &Contact<PeerId>, request: StreamRequest) {
+    pub(in crate::swarm) fn request_stream(&mut self, contact: &Contact<PeerId>, request: StreamRequest) {
         self.expect_stream_traffic(contact.peer);
         let has_no_way = self.find_obstacle(&contact.peer) == Some(Obstacle::LimitedCircuit);
         if !has_no_way && self.ensure_connected(contact) {

@@ -12,7 +12,7 @@ use crate::protocol::interface::{Answer, Failure, PublicationId, Refusal, Stream
 use crate::protocol::seal::Keys;
 use crate::swarm::handle::Pending;
 use crate::swarm::keys::SwarmKeys;
-use crate::swarm::stream::{ConnectCall, OpenStream};
+use crate::swarm::stream::{ConnectCall, OpenStream, StreamPurpose, StreamRequest};
 use crate::swarm::{AnonymousStream, Incoming};
 
 const ID: PublicationId = PublicationId([3; 32]);
@@ -337,6 +337,34 @@ fn without_a_listener_a_stream_is_refused() {
         let stream = wait_for_request(&mut nodes, 1).await;
         nodes[1].behaviour_mut().execute(Output::StreamAccepted { stream, publication: ID, secret: [1; 32] });
         assert_eq!(wait_for_refusal(&mut nodes, opened).await, Refusal::Withdrawn);
+    });
+}
+
+#[test]
+fn a_publisher_accepts_a_first_message_only_on_the_stream_whose_ticket_it_names() {
+    neblo_testing::run(async |net| {
+        let mut nodes = vec![start(&net).await, start(&net).await];
+        let mut incoming = nodes[1].behaviour().handle().incoming();
+        let (secret, key) = SwarmKeys::new(Keypair::generate_ed25519()).generate(&mut rand::rng());
+        for ticket in [header(1).ticket, [2; 16]] {
+            let (reply, opened) = oneshot::channel();
+            let early = b"early".to_vec();
+            let mut connect = ConnectCall { publication: ID, key, ticket: Some(ticket), early, reply, attempt: None };
+            let next = contact(&nodes[1]);
+            let requester = nodes[0].behaviour_mut();
+            let token = requester.shared.next_number();
+            let attempt = connect.start_attempt(token, token, requester.shared.clone(), requester.answer_within);
+            requester.pending.insert(token, Pending::Connect(connect));
+            let purpose = StreamPurpose::Connect(attempt.unwrap());
+            let guard = requester.create_end_guard(token);
+            requester.request_stream(&next, StreamRequest { header: header(1), purpose, guard });
+            let stream = wait_for_request(&mut nodes, 1).await;
+            nodes[1].behaviour_mut().execute(Output::StreamAccepted { stream, publication: ID, secret });
+            let opening = async { opened.await.unwrap().unwrap().finish().await };
+            let accepting = async { incoming.next().await.unwrap().accept_early().await };
+            let (_, accepted) = while_running(&mut nodes, futures::future::join(opening, accepting)).await;
+            assert_eq!(accepted.is_ok(), ticket == header(1).ticket);
+        }
     });
 }
 

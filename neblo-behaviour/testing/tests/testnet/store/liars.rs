@@ -114,6 +114,23 @@ fn one_lying_owner_neither_hides_nor_forges_nor_turns_back_a_value() {
 }
 
 #[test]
+fn a_reader_passes_over_a_forged_value_from_the_owner_that_it_asks_first() {
+    run(async |net| {
+        let network = Network::start(&net, 3, build_hashed).await;
+        let _liar = start_liar(&net, &network, Lie::Forging).await;
+        net.advance(MINUTE).await;
+        let ranges = network.list_ranges().await;
+        let is_target = |number: &usize| {
+            let owners = find_owners(&ranges, locate(ContentHash::key(create_value(*number))));
+            owners[0].is_none() && owners.iter().flatten().count() == 2
+        };
+        let number = (0..1_000).find(is_target).expect("the liar owns the first copy of some value");
+        let store = &network.programs[0].store;
+        expect_values(store, &put_values(store, number..number + 1).await).await;
+    });
+}
+
+#[test]
 fn a_liar_cannot_take_the_values_of_other_owners_in_a_handover() {
     run(async |net| {
         // Its values have one copy each, and come from a ring of its own.
