@@ -162,3 +162,44 @@ pub(crate) fn build_dht(peer: PeerId) -> Dht {
     dht.set_mode(Some(kad::Mode::Client));
     dht
 }
+
+#[cfg(test)]
+mod tests {
+    use libp2p::Multiaddr;
+    use libp2p::core::{ConnectedPoint, Endpoint, transport::PortUse};
+    use libp2p::swarm::{ConnectionId, FromSwarm, behaviour::ConnectionEstablished};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn callers_leave_a_quarter_of_the_connections_for_own_dials() {
+        let (builder, _dir) = crate::host::tests::open_builder();
+        let mut limits = build_behaviour(&builder.with_max_connections(16)).unwrap().0.limits;
+        let address: Multiaddr = "/memory/1".parse().unwrap();
+        let endpoint = ConnectedPoint::Listener { local_addr: address.clone(), send_back_addr: address.clone() };
+        for number in 0..16 {
+            let connection_id = ConnectionId::new_unchecked(number);
+            let peer_id = PeerId::random();
+            let answer = limits.handle_established_inbound_connection(connection_id, peer_id, &address, &address);
+            assert_eq!(answer.is_ok(), number < 12, "caller {number}");
+            if answer.is_ok() {
+                limits.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {
+                    peer_id,
+                    connection_id,
+                    endpoint: &endpoint,
+                    failed_addresses: &[],
+                    other_established: 0,
+                }));
+            }
+        }
+        let own = ConnectionId::new_unchecked(16);
+        let dialled = limits.handle_established_outbound_connection(
+            own,
+            PeerId::random(),
+            &address,
+            Endpoint::Dialer,
+            PortUse::New,
+        );
+        assert!(dialled.is_ok());
+    }
+}

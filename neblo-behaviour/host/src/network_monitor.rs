@@ -48,6 +48,12 @@ impl NetworkMonitor {
         Self { network, refresh, needs_vpn }
     }
 
+    /// Creates one whose snapshot never changes.
+    #[cfg(test)]
+    pub(crate) fn fix(network: Network) -> Self {
+        Self { network: watch::channel(Arc::new(network)).1, ..Self::default() }
+    }
+
     /// Silences the node from now on whenever it finds no VPN.
     pub(crate) fn require_vpn(&self) {
         if !self.needs_vpn.swap(true, Ordering::Relaxed) {

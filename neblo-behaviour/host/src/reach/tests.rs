@@ -33,6 +33,21 @@ async fn a_relay_is_known_by_its_own_information_and_not_by_ours() {
     }
 }
 
+#[tokio::test]
+async fn the_upkeep_ends_the_reservation_of_a_stranger_but_not_that_of_a_member() {
+    let (mut builder, _dir) = crate::host::tests::open_builder();
+    let Parts { transport, behaviour, config } = build_parts(&mut builder).unwrap();
+    let mut swarm = libp2p::Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config);
+    let mut reach = AddressManager::default();
+    let client = PeerId::random();
+    reach.relay_clients.add(client, reach.clock.now() - Duration::from_secs(10));
+    for is_member in [true, false] {
+        reach.relay_clients.record_protocols(client, is_member);
+        reach.maintain(&mut swarm);
+        assert_eq!(reach.relay_clients.count(), usize::from(is_member));
+    }
+}
+
 pub(super) fn listen_on(addresses: &[&str]) -> AddressManager {
     let mut facts = Facts::default();
     facts.listening = addresses.iter().map(|address| address.parse().unwrap()).collect();

@@ -167,6 +167,7 @@ impl Transport for GuardedTransport {
 mod tests {
     use libp2p::core::{Endpoint, transport::PortUse, upgrade::Version};
     use libp2p::{identity::Keypair, noise, tcp, yamux};
+    use neblo_behaviour::swarm::address_policy::Network;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -200,6 +201,23 @@ mod tests {
                 }
             };
             assert_eq!(Clock::system().timeout(Duration::from_secs(20), is_connected).await, Ok(is_local));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_has_lost_its_vpn_dials_nothing() {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = server.local_addr().unwrap().port();
+        for needs_vpn in [true, false] {
+            let mut network = Network::default();
+            network.needs_vpn = needs_vpn;
+            let mut transport = GuardedTransport { monitor: NetworkMonitor::fix(network), ..over_tcp(true) };
+            let dial = transport.dial(format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap(), OPTS).unwrap();
+            let is_connected = tokio::select! {
+                _ = dial => false,
+                accepted = server.accept() => accepted.is_ok(),
+            };
+            assert_eq!(is_connected, !needs_vpn);
         }
     }
 }

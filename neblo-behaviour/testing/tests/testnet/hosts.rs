@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::{gossipsub, identity::Keypair};
 use neblo_host::circle::{CircleStatus, InviteOptions, Network};
+use neblo_host::code::{Scheme, envelope};
 use neblo_host::{Builder, Error, Folder, Host, JoinCode, Joined};
 use neblo_testing::{Machine, Testnet, run};
 use tempfile::{TempDir, tempdir};
@@ -177,6 +178,20 @@ fn a_friend_finds_a_node_that_has_moved_through_its_message() {
         tokio::join!(friend.join(|| ()), send_message).0.unwrap();
         wait_for_circle(&net, &founder, |circle| circle.people_here == 2 && !circle.has_moved).await;
         assert!(net.elapsed() < MINUTE);
+    });
+}
+
+#[test]
+fn a_message_with_addresses_needs_its_senders_signature() {
+    run(async |net| {
+        let members = net.start_circle(2).await;
+        let message = members[0].host().write_address_message().unwrap();
+        let (version, mut fields) = envelope::read(Scheme::Address, &message.to_string()).unwrap();
+        // The signature is the last field.
+        *fields.last_mut().unwrap() ^= 1;
+        let forged = envelope::write(Scheme::Address, version, &fields).parse().unwrap();
+        assert_eq!(members[1].host().accept_addresses(&forged).await, Err(Error::WrongSignatures));
+        assert_eq!(members[1].host().accept_addresses(&message).await, Ok(()));
     });
 }
 
