@@ -138,6 +138,7 @@ async fn the_page_keeps_its_port_on_loopback() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "runs in .ci/long-tests"]
 async fn another_user_of_the_computer_is_refused_until_admitted() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -152,9 +153,7 @@ async fn another_user_of_the_computer_is_refused_until_admitted() {
             page.admit_user(guest).await;
         }
         let mut socket = tokio::net::TcpStream::connect(host).await.unwrap();
-        if let Err(error) = std::os::unix::fs::fchown(&socket, user, None) {
-            return assert!(std::env::var_os("CI").is_none(), "only root can give a socket to another user: {error}");
-        }
+        std::os::unix::fs::fchown(&socket, user, None).expect("only root can give a socket to another user");
         socket.write_all(format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes()).await.unwrap();
         let mut line = [0; 12];
         socket.read_exact(&mut line).await.unwrap();

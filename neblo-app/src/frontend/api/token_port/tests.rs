@@ -61,13 +61,12 @@ async fn the_port_refuses_unknown_tokens_and_web_pages() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "runs in .ci/long-tests"]
 async fn a_token_works_for_no_other_user_than_its_guest() {
     let port = Port::open().await;
     for user in [GUEST, GUEST + 1] {
         let socket = port.connect();
-        if let Err(error) = std::os::unix::fs::fchown(&socket, Some(user), None) {
-            return assert!(std::env::var_os("CI").is_none(), "only root can give a socket to another user: {error}");
-        }
+        std::os::unix::fs::fchown(&socket, Some(user), None).expect("only root can give a socket to another user");
         assert_eq!(is_served(socket, &port.granted.token, HOST).await, user == GUEST);
     }
 }
