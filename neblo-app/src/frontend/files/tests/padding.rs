@@ -99,7 +99,7 @@ fn a_keepers_fetch_is_padded() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
         let keeper = &circle.user.node().service().keeper;
-        let keep = async |_| _ = keeper.configure(KeepRequest::new(Some(100_000_000), None)).await.unwrap();
+        let keep = async |_| keeper.configure(KeepRequest::new(Some(100_000_000), None)).await.unwrap();
         check_padding(&circle, create_file(1), keep).await;
     });
 }
