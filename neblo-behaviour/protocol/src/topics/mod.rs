@@ -26,6 +26,8 @@ mod replication;
 mod room;
 pub mod sealed_records;
 mod storage;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
