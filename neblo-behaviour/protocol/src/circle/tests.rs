@@ -3,7 +3,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::codec::{List, from_bytes, to_bytes};
+use crate::codec::{Blob, List, from_bytes, to_bytes};
 use crate::context::Contact;
 use crate::stand_in::StandInKeys;
 
@@ -85,6 +85,66 @@ fn a_pass_needs_all_its_signatures() {
         assert_eq!(roster.add_pass(&keys, forged, 1), Err(Refused::Invalid));
     }
     assert_eq!(roster.add_pass(&keys, sign_pass(1, chain), 1), Ok(()));
+}
+
+#[test]
+fn a_pass_of_another_circle_is_refused() {
+    let keys = StandInKeys::new(0);
+    let mut roster = create_roster(0, found());
+    for (founder, result) in [(9, Err(Refused::Invalid)), (0, Ok(()))] {
+        let chain = invite(&Chain::found(&StandInKeys::new(founder)), 1_000, 1, 1).unwrap();
+        assert_eq!(roster.add_pass(&keys, sign_pass(1, chain), 1), result);
+    }
+}
+
+/// Returns a chain that claims one of the founder's own computers for the member at the end of `chain`.
+fn claim_founders_computer(chain: &Chain) -> Chain {
+    let steps = chain.steps.iter().map(|step| Step { people: 0, ..step.clone() });
+    Chain { steps: List::chop(steps.collect()), ..chain.clone() }
+}
+
+#[test]
+fn a_removal_needs_all_its_signatures() {
+    let keys = StandInKeys::new(0);
+    let mut roster = create_roster(0, found());
+    let friend = invite(&found(), 1_000, 1, 1).unwrap();
+    let liar = invite(&found(), 1_001, 1, 2).unwrap();
+    assert!(admits(&mut roster, 1, &friend, 1));
+    let real = roster.sign_removal(&keys, code_id(1_000));
+    let in_founders_name = real.clone().sign(&StandInKeys::new(2));
+    let of_other_code = Removal { code: code_id(1_000), ..roster.sign_removal(&keys, code_id(7)) };
+    let with_false_chain = Removal { by: claim_founders_computer(&liar), ..real.clone() }.sign(&StandInKeys::new(2));
+    for forged in [in_founders_name, of_other_code, with_false_chain] {
+        assert_eq!(roster.add_removal(&keys, &forged), None);
+    }
+    assert_eq!(roster.add_removal(&keys, &real), Some(vec![1]));
+}
+
+/// Signs a limit as a node without scruples would.
+fn sign_size_limit(signer: u32, by: Chain, members: u8) -> SizeLimit {
+    let unsigned = SizeLimit { by, members, signature: Blob::default() };
+    let signed = [b"neblo 1 size limit".as_slice(), &to_bytes(&unsigned)].concat();
+    SizeLimit { signature: Blob::new(StandInKeys::new(signer).sign(&signed)).unwrap(), ..unsigned }
+}
+
+#[test]
+fn only_the_founders_computers_raise_the_size_limit() {
+    let keys = StandInKeys::new(0);
+    let mut roster = create_roster(0, found());
+    let friend = invite(&found(), 1_000, 1, 1).unwrap();
+    let forgeries = [
+        ("a friend's own", sign_size_limit(1, friend.clone(), 100)),
+        ("in the founder's name", sign_size_limit(1, found(), 100)),
+        ("with a false chain", sign_size_limit(1, claim_founders_computer(&friend), 100)),
+        ("of another circle", sign_size_limit(9, Chain::found(&StandInKeys::new(9)), 100)),
+        ("raised later", SizeLimit { members: 100, ..sign_size_limit(0, found(), 90) }),
+        ("too large", sign_size_limit(0, found(), 151)),
+    ];
+    for (kind, limit) in forgeries {
+        assert!(!roster.add_size_limit(&keys, limit), "{kind}");
+    }
+    assert!(roster.add_size_limit(&keys, sign_size_limit(0, found(), 100)));
+    assert!(roster.add_size_limit(&keys, sign_size_limit(2, invite(&found(), 1_001, 0, 2).unwrap(), 150)));
 }
 
 #[test]
