@@ -35,6 +35,8 @@ mod registry;
 mod registry_client;
 mod subgroup_choice;
 mod succession;
+#[cfg(test)]
+mod tests;
 mod watching;
 
 use admission::Admission;
