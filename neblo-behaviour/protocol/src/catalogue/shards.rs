@@ -247,3 +247,6 @@ impl<P: Peer> Catalogue<P> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
