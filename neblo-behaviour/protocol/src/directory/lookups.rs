@@ -513,6 +513,10 @@ mod tests {
             over_paths.extend(later.over_paths);
         }
         let asked = events.iter().filter(|event| matches!(event, DirectoryEvent::Multicast(_))).count();
+        (asked, read_hits(over_paths))
+    }
+
+    fn read_hits(over_paths: Vec<PathMessage<u32>>) -> Vec<Hits> {
         let replies = over_paths.into_iter().filter_map(|message| match message {
             PathMessage::Down(down) => StandInKeys::read_reply(&down.sealed),
             _ => None,
@@ -521,7 +525,7 @@ mod tests {
             LeaderReply::Hits(hits) => Some(hits),
             _ => None,
         });
-        (asked, hits.collect())
+        hits.collect()
     }
 
     #[test]
@@ -534,6 +538,28 @@ mod tests {
             assert_eq!(replies.iter().map(|reply| reply.hits.len()).sum::<usize>(), leaders.len());
             assert!(replies.is_sorted_by_key(|reply| (reply.ended, reply.answered)));
             assert_eq!(replies.iter().filter(|reply| reply.ended).count(), 1);
+        }
+    }
+
+    #[test]
+    fn only_the_leader_that_was_asked_contradicts_the_hits_of_its_successor() {
+        let subgroup = OverlayAddr(2);
+        for (contradicting, hits) in [(1, 1), (2, 0)] {
+            let others = OtherLeaders { leaders: vec![leader(1, 1), leader(2, 2)], changed_at: Time(0) };
+            let lookup = Lookup { request: 1, query: Blob::default(), limit: 20, window: 10_000 };
+            let mut directory = Directory::new(0, Duration::from_secs(60));
+            let done = run_at(Time(10_000_000), &mut directory, |directory, ctx| {
+                directory.lead(ctx, Some(Leadership { subgroup: OverlayAddr(0), term: 1 }));
+                directory.on_lookup(ctx, others, ReturnPath { end: END, reply: [0; 32] }, lookup);
+                let nonce = *directory.lookups.open.keys().next().unwrap();
+                directory.on_leader_hits(ctx, 3, answer(nonce, subgroup));
+                let nothing = LeaderHits { nonce, subgroup, hits: List::default(), last: true };
+                directory.on_leader_hits(ctx, contradicting, nothing);
+                ctx.now = ctx.now + Duration::from_secs(10);
+                directory.end_lookup(ctx, nonce);
+            });
+            let replies = read_hits(done.over_paths);
+            assert_eq!(replies.iter().map(|reply| reply.hits.len()).sum::<usize>(), hits, "{contradicting}");
         }
     }
 

@@ -492,6 +492,29 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_declines_rows_through_a_relay_that_has_filled_half_of_the_table() {
+        let mut directory = Directory::new(1u32, Duration::from_secs(60));
+        while directory.rows.quota.has(Party::Node(7), 0) {
+            directory.rows.quota.take(Party::Node(7), 0);
+        }
+        for (last_relay, rows) in [(7, 0), (8, 1)] {
+            let announce = Announce {
+                request: 1,
+                registration: [1; 16],
+                key: [3; 32],
+                expiry_day: 0,
+                payload: Blob::default(),
+                second: false,
+                proof: None,
+            };
+            run_at(Time(0), &mut directory, |directory, ctx| {
+                directory.on_announce(ctx, return_path(last_relay, 1), announce, true);
+            });
+            assert_eq!(directory.rows(), rows);
+        }
+    }
+
+    #[test]
     fn a_resent_announcement_removes_no_newer_row() {
         let mut directory = Directory::new(1u32, Duration::from_secs(60));
         for (request, registration) in [(2, [2; 16]), (1, [1; 16])] {

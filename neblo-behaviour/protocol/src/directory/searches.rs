@@ -224,3 +224,52 @@ impl<P: Peer> Directory<P> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::run_at;
+    use super::*;
+    use crate::codec::Blob;
+    use crate::seal::Keys;
+    use crate::stand_in::StandInKeys;
+
+    const ASKER: u32 = 1;
+    const UNIX: u64 = 10_000;
+
+    /// Gives a leader a lookup in the asker's name. Returns its verdict, and whether it has answered.
+    fn receive_lookup(sent: u64, signer: u32) -> (Verdict, bool) {
+        let lookup = LeaderLookup {
+            asker: Contact::bare(ASKER),
+            identity: Blob::new(StandInKeys::new(ASKER).identity()).unwrap(),
+            subgroup: OverlayAddr(1),
+            term: 1,
+            nonce: [1; 16],
+            sent,
+            query: Blob::default(),
+            limit: 10,
+            signature: Blob::default(),
+        };
+        let bytes = lookup.sign(&StandInKeys::new(signer)).to_bytes();
+        let mut verdict = None;
+        let done = run_at(Time(0), &mut Directory::new(0, Duration::from_secs(60)), |leader, ctx| {
+            ctx.unix = UNIX;
+            leader.lead(ctx, Some(Leadership { subgroup: OverlayAddr(0), term: 1 }));
+            verdict = Some(leader.on_multicast(ctx, |_, _| true, &bytes));
+        });
+        (verdict.unwrap(), done.sent.iter().any(|(to, _)| *to == ASKER))
+    }
+
+    #[test]
+    fn a_leader_answers_only_a_lookup_that_its_asker_has_signed() {
+        assert_eq!(receive_lookup(UNIX, 2), (Verdict::Reject, false));
+        assert_eq!(receive_lookup(UNIX, ASKER), (Verdict::Accept, true));
+    }
+
+    #[test]
+    fn a_leader_answers_only_a_lookup_within_ten_minutes_of_its_own_time() {
+        for (stale, fresh) in [(UNIX - 601, UNIX - 600), (UNIX + 601, UNIX + 600)] {
+            assert_eq!(receive_lookup(stale, ASKER), (Verdict::Ignore, false));
+            assert_eq!(receive_lookup(fresh, ASKER), (Verdict::Accept, true));
+        }
+    }
+}
