@@ -112,6 +112,34 @@ fn a_leader_opens_requests_to_its_former_key_for_a_while_and_then_closes_their_p
     assert!(matches!((&during[..], &after[..]), ([PathEvent::RequestArrived { .. }], [PathEvent::EndLost(_)])));
 }
 
+/// Asks a leader, whose members are 7 and 8, for paths that end at once. Returns how many it accepts.
+fn count_accepted_paths(leader: &mut Paths<u32>, second: u64, last_relay: u32, paths: u64) -> usize {
+    let subgroup = OverlayAddr(1);
+    let out = at(leader, second, |leader, ctx| {
+        leader.set_views(ctx, vec![view(1, 0, &[7, 8])], None, Some(subgroup));
+        for id in 0..paths {
+            let open = Open { id, subgroup, resume: [0; 16], left: None };
+            leader.on_message(ctx, &[0; 32], last_relay, PathMessage::Open(open));
+            leader.on_message(ctx, &[0; 32], last_relay, PathMessage::Broken(Broken { id, up: true }));
+        }
+    });
+    out.sent.iter().filter(|(_, message)| matches!(message, PathMessage::Opened(_))).count()
+}
+
+#[test]
+fn a_leader_takes_paths_only_from_its_members() {
+    assert_eq!(count_accepted_paths(&mut paths(0), 0, 77, 1), 0);
+    assert_eq!(count_accepted_paths(&mut paths(0), 0, 7, 1), 1);
+}
+
+#[test]
+fn a_neighbour_sets_up_512_paths_at_once_and_then_100_a_second() {
+    let mut leader = paths(0);
+    assert_eq!(count_accepted_paths(&mut leader, 0, 7, 600), 512);
+    assert_eq!(count_accepted_paths(&mut leader, 0, 8, 1), 1, "another neighbour has its own rate");
+    assert_eq!(count_accepted_paths(&mut leader, 1, 7, 600), 100);
+}
+
 #[test]
 fn a_member_that_keeps_moving_keeps_few_paths() {
     const MOVES: u32 = 5;
@@ -158,6 +186,29 @@ fn a_path_has_a_leader_key_once_it_is_ready() {
     assert_eq!(member.leader_key(Purpose::Publishing), Some([0; 32]));
 }
 
+/// The place of a check would tell the leader how far from the owner a relay stands.
+#[test]
+fn the_checks_of_repair_values_reach_the_leader_in_a_random_order() {
+    let mut owner = paths(1);
+    let out = at(&mut owner, 0, |owner, ctx| {
+        owner.set_views(ctx, vec![view(1, 0, &[7, 8])], Some(OverlayAddr(1)), None);
+        owner.open_path(ctx, Purpose::Publishing);
+    });
+    let Some((first, PathMessage::Open(open))) = out.sent.last() else { panic!("no path setup") };
+    let out = at(&mut owner, 0, |owner, ctx| {
+        owner.on_message(ctx, &[0; 32], *first, PathMessage::Opened(Opened { id: open.id }));
+        owner.send_checks(ctx, Purpose::Publishing, open.resume);
+    });
+    let lists = out.sent.iter().filter_map(|(_, message)| {
+        let PathMessage::Up(up) = message else { return None };
+        let LeaderRequest::Vouch(vouch) = StandInKeys::read_request(&up.sealed)? else { return None };
+        Some(vouch.checks)
+    });
+    let [one, other] = &lists.collect::<Vec<_>>()[..] else { panic!("the owner has not sent two lists") };
+    assert_ne!(one, other);
+    assert!(one.iter().all(|check| other.contains(check)));
+}
+
 /// Creates the last relay of a path. Its previous hop is 7, where the path has the id 1. Also returns the path's id at the leader, 0.
 fn last_relay() -> (Paths<u32>, u64) {
     let mut relay = paths(5);
@@ -170,6 +221,34 @@ fn last_relay() -> (Paths<u32>, u64) {
         Some((0, PathMessage::Open(open))) => (relay, open.id),
         _ => panic!("the relay does not extend the path to the leader"),
     }
+}
+
+/// Sends records of this size in both directions of such a path at once. Returns how many the relay forwards.
+fn count_forwarded_records(size: usize, records: usize) -> usize {
+    let (mut relay, id) = last_relay();
+    at(&mut relay, 0, |relay, ctx| relay.on_message(ctx, &[0; 32], 0, PathMessage::Opened(Opened { id })));
+    let sealed = Sealed::new(vec![1; size]).unwrap();
+    let out = at(&mut relay, 0, |relay, ctx| {
+        for _ in 0..records {
+            relay.on_message(ctx, &[0; 32], 7, PathMessage::Up(Up { id: 1, sealed: sealed.clone(), ticket: None }));
+            relay.on_message(ctx, &[0; 32], 0, PathMessage::Down(Down { id, sealed: sealed.clone(), ticket: None }));
+        }
+    });
+    out.sent.len()
+}
+
+/// A record of another size could be recognised further along its path.
+#[test]
+fn a_relay_forwards_records_of_two_sizes_only() {
+    let [small, large] = SEALED_SIZES;
+    let forwarded = [small - 1, small, small + 1, large - 1, large].map(|size| count_forwarded_records(size, 1));
+    assert_eq!(forwarded, [0, 2, 0, 0, 2]);
+}
+
+#[test]
+fn a_relay_forwards_the_records_of_each_neighbour_at_a_limited_rate() {
+    // The megabyte of one second has room for 61 large records.
+    assert_eq!(count_forwarded_records(SEALED_SIZES[1], 70), 2 * 61);
 }
 
 /// The header of an early stream over that path.
@@ -306,6 +385,24 @@ fn an_early_stream_over_another_path_is_not_forwarded() {
         relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
     });
     assert!(matches!(out.events[..], [.., PathEvent::ForwardStream { stream: 5, .. }]), "{:?}", out.events);
+}
+
+#[test]
+fn a_ticket_works_only_on_the_path_for_which_the_leader_has_bound_it() {
+    let (mut relay, id) = last_relay();
+    relay.last_number += 1;
+    let header = StreamHeader { early: false, ..early_header(9) };
+    at(&mut relay, 0, |relay, ctx| {
+        let open = Open { id: 1, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
+        relay.on_message(ctx, &[0; 32], 8, PathMessage::Open(open));
+        let bind = Bind { id, ticket: header.ticket, next: Contact::bare(3), next_ticket: [4; 16], early: false };
+        relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+    });
+    for (previous, is_bound) in [(8_u32, false), (7, true)] {
+        let out = at(&mut relay, 0, |relay, ctx| relay.on_stream_request(ctx, u64::from(previous), previous, &header));
+        let is_forwarded = out.events.iter().any(|event| matches!(event, PathEvent::ForwardStream { .. }));
+        assert_eq!(is_forwarded, is_bound, "{:?}", out.events);
+    }
 }
 
 #[test]
