@@ -161,9 +161,13 @@ fn a_forged_epoch_does_not_exhaust_the_numbers() {
         let notify = Notify { me: principal(3, 300), epoch: Some(u64::MAX), start: None };
         act(&mut ring, RingInput::Received(3, RingMessage::Notify(notify)));
     }
-    let (_, epoch) = ring.range().unwrap();
-    act(&mut ring, RingInput::Received(4, RingMessage::Join(join(4, 50, 1))));
-    assert!(ring.range().unwrap().1 > epoch);
+    // Even the highest epoch would be enough for one change.
+    for (peer, address) in [(4, 50), (5, 60)] {
+        let (_, epoch) = ring.range().unwrap();
+        act(&mut ring, RingInput::Received(peer, RingMessage::Join(join(peer, address, 1))));
+        ring.question = None;
+        assert!(ring.range().unwrap().1 > epoch);
+    }
 }
 
 fn join(peer: u32, address: u128, request: u64) -> Join<u32> {
@@ -350,6 +354,21 @@ fn a_member_takes_rosters_only_from_their_founder() {
         let roster = Roster { term: 9, version: 9, members, open: true, owner: None, epoch: Some(u64::MAX) };
         act(&mut ring, RingInput::Received(2, RingMessage::Roster(roster)));
         assert_eq!(ring, before);
+    }
+}
+
+#[test]
+fn a_fellow_member_cannot_send_a_roster_in_the_founders_name() {
+    let create_roster = |version| {
+        let members = List::chop(vec![principal(2, 200), principal(1, 100), principal(3, 300)]);
+        Roster { term: 1, version, members, open: false, owner: None, epoch: None }
+    };
+    let mut ring = Ring::default();
+    act(&mut ring, RingInput::CreateRing { me: principal(1, 100) });
+    ring.roster = Some(create_roster(1));
+    for (from, version) in [(3, 1), (2, 2)] {
+        act(&mut ring, RingInput::Received(from, RingMessage::Roster(create_roster(2))));
+        assert_eq!(ring.roster.as_ref().unwrap().version, version, "from {from}");
     }
 }
 
