@@ -113,6 +113,21 @@ fn a_keeper_is_not_the_first_relay_of_those_whom_it_serves() {
 }
 
 #[test]
+fn a_member_leaves_its_first_relay_when_that_begins_to_serve_in_the_open() {
+    let mut sim = Friends::gather(5_812, 8, Config::default()).sim;
+    // Members draw their first relays for good.
+    sim.run(Duration::from_secs(30));
+    announce(&mut sim, 7, b"hidden");
+    sim.run(Duration::from_secs(5));
+    let server = crate::hostile::hops(&sim, 7, Purpose::Publishing)[1];
+    let row = describe("film");
+    serve_openly(&mut sim, server, &row);
+    sim.run(Duration::from_secs(30));
+    let answer = open(&mut sim, 7, &row, Some(server), false);
+    assert!(matches!(answer, Some(Answer::Ok)), "{answer:?}");
+}
+
+#[test]
 fn trust_among_three_covers_the_keeper_until_it_is_taken_back() {
     let (mut sim, row) = (Friends::gather(5_811, 3, Config::default()).sim, describe("film"));
     serve_openly(&mut sim, 1, &row);

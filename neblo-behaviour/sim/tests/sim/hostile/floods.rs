@@ -1,4 +1,7 @@
-//! Floods of path setups, multicast messages and lookups.
+//! Floods of path setups, multicast messages, lookups and offers of ranges.
+
+use std::cell::Cell;
+use std::rc::Rc;
 
 use super::*;
 use neblo_protocol::directory::LeaderLookup;
@@ -6,8 +9,9 @@ use neblo_protocol::interface::Event;
 use neblo_protocol::node::Frame;
 use neblo_protocol::node::Input;
 use neblo_protocol::path::{Bind, Broken, Down, Expect, Expecting, Mended, Open, Opened, PathMessage, Up};
+use neblo_protocol::ring::{Give, Principal, RingMessage};
 use neblo_protocol::seal::Keys;
-use neblo_protocol::{Blob, context::Contact};
+use neblo_protocol::{AddrRange, Blob, OverlayAddr, context::Contact};
 use neblo_sim::StandInKeys;
 
 /// One member sends ten times as many path setups as all honest members together, while these rebuild their paths.
@@ -125,6 +129,24 @@ fn a_leader_that_floods_the_multicast_is_limited() {
     assert_eq!(hits.len(), 1);
 }
 
+#[test]
+fn a_member_considers_eight_offers_of_a_neighbour_at_once() {
+    let mut sim = start_ready_network(773, 4, 8);
+    let answers = Rc::new(Cell::new(0));
+    let counted = answers.clone();
+    sim.watch_frames(move |sent| {
+        counted.set(counted.get() + u32::from(matches!(sent.frame, Frame::Ring(RingMessage::Refused(_)))));
+    });
+    for (neighbour, offers, answered) in [(1, 20, 8), (2, 1, 1)] {
+        let by = Principal { address: OverlayAddr(2), incarnation: 1, contact: Contact::bare(neighbour) };
+        let range = AddrRange { after: OverlayAddr(1), to: by.address };
+        let give = Give { by, incarnation: 1, range, epoch: 1, before: None, predecessor: None };
+        (0..offers).for_each(|_| sim.inject(neighbour, 0, Frame::Ring(RingMessage::Give(give.clone()))));
+        sim.run(Duration::from_millis(200));
+        assert_eq!(answers.take(), answered, "{offers} offers");
+    }
+}
+
 /// The codec and the binding refuse invalid and overlong frames, which their own tests check. Valid frames that make no sense have no
 /// effect.
 #[test]
@@ -146,7 +168,7 @@ fn frames_that_make_no_sense_do_nothing() {
             PathMessage::Expecting(Expecting { ticket: [2; 16] }),
             PathMessage::Bind(Bind { id, ticket: [1; 16], next: next.clone(), next_ticket: [3; 16], early: true }),
             PathMessage::Mended(Mended { id }),
-            PathMessage::Open(Open { id, subgroup: neblo_protocol::OverlayAddr(7), resume: [0; 16], left: Some(3) }),
+            PathMessage::Open(Open { id, subgroup: OverlayAddr(7), resume: [0; 16], left: Some(3) }),
         ] {
             sim.inject(9, member, Frame::Path(message));
         }

@@ -5,6 +5,7 @@ mod capture;
 mod drops;
 mod exposures;
 mod floods;
+mod former_keys;
 mod leaving;
 mod liars;
 mod lies;
