@@ -156,7 +156,8 @@ fn a_peer_that_chooses_its_address_can_name_a_false_leader() {
         let (alike, asked) = joiners(seeds(runs.clone()), Duration::from_millis(65), nobody, chosen);
         println!("{copies} of 3 copies owned by choice: {alike:.2} of {asked} finds misled");
         if copies == 1 {
-            let (quick, asked) = joiners(seeds(runs), Duration::ZERO, nobody, chosen);
+            // One seed can mislead several newcomers, so a part of the seeds would not show the rate.
+            let (quick, asked) = joiners(all_seeds(runs), Duration::ZERO, nobody, chosen);
             println!("1 of 3, and its answer takes no time: {quick:.2} of {asked} finds misled");
             assert!(quick <= 0.1, "{quick}");
         }
