@@ -82,6 +82,13 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
+    #[test]
+    fn a_statement_needs_the_proof_of_the_week_in_which_it_expires() {
+        assert_eq!([0, 604_799, 604_800, 1_209_600].map(week_of), [0, 0, 1, 2]);
+        // A statement lasts for a day.
+        assert_eq!([518_399, 518_400].map(week_at), [0, 1]);
+    }
+
     proptest! {
         #[test]
         fn a_proof_is_valid_for_one_network_identity_and_week(
