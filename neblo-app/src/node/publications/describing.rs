@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use neblo_platform::{paths::is_process_path, rights::check_readable};
+use tokio::sync::mpsc::Sender;
 
 use super::{
     scan::look_at,
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::{
     formats::metadata::Metadata,
-    model::{FileId, PublishOptions, explain_partial_catalogue},
+    model::{FileId, PublishEvent, PublishOptions, explain_partial_catalogue},
     node::context::Context,
     problem::{NextStep, NodeProblem},
     storage::content::{MAX_CONTENT_LEN, Root, is_partial},
@@ -90,6 +91,13 @@ pub(super) fn choose_name(path: &Path) -> Result<String, NodeProblem> {
         NodeProblem::usage(format!("{} has no name that others could read", path.display()))
             .next(NextStep::NamePublication)
     })
+}
+
+/// Passes warnings on to the user who publishes.
+pub(super) async fn warn(events: &Sender<PublishEvent>, messages: impl IntoIterator<Item = String>) {
+    for message in messages {
+        let _reader_gone = events.send(PublishEvent::Warning { message }).await;
+    }
 }
 
 #[cfg(test)]

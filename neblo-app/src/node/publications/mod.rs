@@ -6,7 +6,7 @@
 //! | carries that out | `executor`, `rows` |
 //! | tells the ledger of time and sessions, and runs its jobs | `rounds` |
 //! | publishes a file or folder | `publish`, `describing`, `scan`, `source`, `cleaned`; `drafts` takes those of the page |
-//! | applies the choices of earlier versions | `versions` |
+//! | applies the choices of earlier versions, and takes those back | `versions`, `replacement` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | checks a keeper's copy, or brings one for a batch | `visit`, `deposits` |
 //! | takes publications back, or their consent to weak anonymity | `unpublish`, `consent` |
@@ -33,6 +33,7 @@ mod new_versions;
 mod previews;
 mod previews_repair;
 mod publish;
+mod replacement;
 mod rounds;
 mod rows;
 mod scan;

@@ -11,11 +11,12 @@ use tokio::sync::{RwLockReadGuard, mpsc};
 use super::{
     albums,
     cleaned::CleanedCopy,
-    describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread},
+    describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread, warn},
     executor::Turn,
     ledger::{Choices, Ending, Event, Lessor, Situation, Version},
     listing::Look,
     new_versions::{describe_busy, withhold_traces},
+    replacement::choose_ending,
     scan::Scan,
     source::{Source, read_files},
     versions::{Versions, explain_published_openly, prepare_for_batch},
@@ -220,76 +221,6 @@ impl Publications {
         let described = model::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
         let _reader_gone = events.send(PublishEvent::Published(described)).await;
         Ok(())
-    }
-
-    /// Waits until keepers know that a version for later is replaced, because its user may close the computer next. Warns otherwise.
-    async fn confirm_replacement(&self, now: &Version, events: &mpsc::Sender<PublishEvent>) {
-        let Some(key) = now.lessor.as_ref().filter(|lessor| lessor.later.is_some()).map(|lessor| lessor.key) else {
-            return;
-        };
-        self.node.wait_for_confirmations(|other| other == key).await;
-        let describe = |reason| model::Unconfirmed { name: format!("the earlier version of {}", now.name()), reason };
-        warn(events, model::describe_unconfirmed(self.node.explain_delay(key).map(describe).as_slice())).await;
-    }
-
-    /// Takes back the versions that `now` replaces. If it hides its dates or forbids copies, the remaining ones do too.
-    async fn take_back(
-        &self,
-        earlier: &Versions,
-        now: &Version,
-        again: bool,
-        events: &mpsc::Sender<PublishEvent>,
-    ) -> Result<(), NodeProblem> {
-        for (before, warning) in earlier.list_replaced(now, again) {
-            let (publications, versions) = (self.clone(), (before.clone(), now.clone()));
-            let passing = self.executor.run(move |turn| publications.pass_lease_on(turn, &versions.0, &versions.1));
-            for row in passing.await? {
-                self.remove_publication(row, None).await?;
-            }
-            self.forget(before.publication.row, choose_ending(before, now)).await?;
-            warn(events, warning).await;
-        }
-        let rows = Vec::from_iter(earlier.iter().map(|it| it.publication.row));
-        for row in rows.into_iter().filter(|row| *row != now.publication.row) {
-            let Choices { no_dates, no_copies, .. } = now.choices;
-            self.executor.run(move |turn| turn.apply(row, Event::Restricted { no_dates, no_copies })).await?;
-        }
-        if now.original.is_some() || earlier.iter().any(|it| it.original.is_some()) {
-            // The same content may have had another copy.
-            self.contents.remove_unused().await;
-        }
-        Ok(())
-    }
-
-    /// Passes the lease of an earlier version of a folder on to the new one. Returns the publications that then end without a revocation.
-    fn pass_lease_on(
-        &self,
-        turn: &Turn<'_>,
-        before: &Version,
-        now: &Version,
-    ) -> Result<Vec<PublicationRow>, NodeProblem> {
-        let (store, earlier) = (self.node.store(), &before.publication);
-        if [before, now].iter().any(|it| it.publication.metadata.kind != Kind::Collection)
-            || !before.may_stand_in_for(now)
-        {
-            return Ok(Vec::new());
-        }
-        let remaining = store.roots_of(now.publication.row)?;
-        let files = store.entries(earlier.row)?.into_iter().map(|file| file.root);
-        let withdrawn: BTreeSet<_> = files.filter(|root| !remaining.contains(root)).collect();
-        let (has_all, mut rows) = (withdrawn.is_empty(), vec![earlier.row]);
-        let mut served = turn.apply(earlier.row, Event::Superseded(withdrawn))?;
-        if has_all && !served.is_empty() {
-            for previews in self.list_previews(earlier.metadata.root) {
-                let kept = previews
-                    .lessor
-                    .as_ref()
-                    .filter(|it| previews.has_key_of(now) && it.is_kept(&self.node.catalogue.leases.read()));
-                rows.extend(kept.map(|_| previews.publication.row));
-                served.extend(kept.map(|it| it.as_predecessor(true)));
-            }
-        }
-        turn.apply(now.publication.row, Event::Inherited(served)).map(|_| rows)
     }
 
     /// Returns `None` if the node looked for a new version by itself, and the content is the same.
@@ -540,17 +471,6 @@ impl Publications {
         let stays = |it: &Publication| matches!(self.node.store().publication_original(it.row), Ok(None));
         let same = self.node.store().publications_of(root)?;
         Ok(same.into_iter().find(|it| copies.contains(&it.path) && it.path.exists() && stays(it)))
-    }
-}
-
-/// Keepers reuse the files of a version whose successor has the same key.
-fn choose_ending(before: &Version, now: &Version) -> Ending {
-    if before.has_key_of(now) { Ending::Replaced } else { Ending::Unpublished }
-}
-
-async fn warn(events: &mpsc::Sender<PublishEvent>, messages: impl IntoIterator<Item = String>) {
-    for message in messages {
-        let _reader_gone = events.send(PublishEvent::Warning { message }).await;
     }
 }
 

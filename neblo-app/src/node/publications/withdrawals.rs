@@ -46,6 +46,7 @@ impl Publications {
         // Its leader must not see at once which rows belong to a node that has just joined.
         self.node.wait_after_start().await;
         let (mut gone_since, mut rounds) = (BTreeMap::new(), 0u32);
+        let mut watcher = self.node.watcher.clone();
         loop {
             clock.sleep(PAUSE.first).await;
             let mut changes = self.node.catalogue.watch();
@@ -61,11 +62,16 @@ impl Publications {
             let forgets_at = gone_since.values().min().map(|since| *since + GONE_FOR);
             let next_round = async {
                 clock.sleep(PAUSE.after(rounds)).await;
-                match (progress, forgets_at) {
-                    (Ok(Progress::Done), _) => std::future::pending().await,
-                    (Ok(Progress::Unlisted), Some(time)) => drop(clock.timeout_at(time, changes.changed()).await),
-                    (Ok(Progress::Unlisted), None) => drop(changes.changed().await),
-                    (Ok(Progress::Sent(_)) | Err(_), _) => {}
+                match progress {
+                    Ok(Progress::Done) => std::future::pending().await,
+                    Ok(Progress::Unlisted) => tokio::select! {
+                        biased;
+                        _ = changes.changed() => {}
+                        // Time in which the node is alone must not count towards `GONE_FOR`.
+                        Ok(()) = watcher.changed() => {}
+                        () = clock.sleep_until(forgets_at.unwrap_or(clock.now())), if forgets_at.is_some() => {}
+                    },
+                    Ok(Progress::Sent(_)) | Err(_) => {}
                 }
             };
             tokio::select! {

@@ -17,7 +17,7 @@ use crate::{
 const LEN: usize = 530_000;
 const LEAST_PADDING: u64 = 3 * GROUP;
 
-/// Offers content, and serves one stream while `fetch` gets its link. That stream must be padded, and end in order.
+/// Offers content, and serves one stream while `fetch` downloads it. Checks that the stream is padded and ends cleanly.
 ///
 /// Returns whether the padding was requested before `fetch` had the content. Otherwise, relays see a pause at its end.
 async fn check_padding(

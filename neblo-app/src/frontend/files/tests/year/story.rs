@@ -279,7 +279,7 @@ impl Year<'_> {
         // The founder hears of a revocation in any session. Only a copy that waits for its batch needs its keeper.
         let has_all_keepers = KEEPERS.into_iter().all(|keeper| self.nodes.contains_key(&keeper));
         let has_right_clock = self.wrong_clock != Some(self.albums[name].publisher);
-        // Without consent, no post goes to a keeper that is the first relay. That can happen if most possible first relays keep.
+        // Without consent, a node posts to no keeper that is its first relay. It cannot avoid those if most candidates are keepers.
         let first_relays = self.nodes.len().saturating_sub(2);
         let may_be_first_relay =
             later == Some(true) && self.nodes.len() >= ENOUGH_MEMBERS && 2 * KEEPERS.len() > first_relays;

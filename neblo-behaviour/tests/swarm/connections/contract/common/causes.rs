@@ -4,7 +4,7 @@
 //! |---|---|
 //! | a node dies or leaves | its own connections, from then on |
 //! | a short stall or dropout | the paths of all connections, while it lasts |
-//! | any other accident, or a departure | the paths of all connections, until the circle has recovered. That delays bytes, and loses none |
+//! | any other accident, or a departure | the paths of all connections, until the circle has recovered. Bytes arrive late, but none is lost |
 //! | an end closes, and such an outage then lasts for 30 s | that connection, from then on |
 //! | fewer than four members remain | all connections, from then on |
 
