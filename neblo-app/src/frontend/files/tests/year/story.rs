@@ -28,6 +28,8 @@ const REMOVED: usize = 4;
 const ENOUGH_MEMBERS: usize = 4;
 /// Lost rows return within so many seconds after the first four have met again.
 const WAIT_AFTER_RESTART: u64 = 2 * 60;
+/// Seconds in which a node that has started becomes a member.
+const JOINS_WITHIN: u64 = 30;
 /// The date of all files.
 const FILE_DATE: u64 = 1_299_240_000;
 
@@ -122,6 +124,7 @@ impl Year<'_> {
         };
         let options = options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(node == WATCHER);
         if node != WATCHER && self.nodes.len() >= ENOUGH_MEMBERS {
+            self.wait_for_four_members().await;
             for name in self.list_albums(|album| album.publisher == node && !album.is_unpublished) {
                 self.note(&name, Fact::PublisherJoined);
             }
@@ -131,6 +134,17 @@ impl Year<'_> {
             self.wrong_clock = Some(node);
         }
         self.watch(2).await;
+    }
+
+    /// Waits until four of the started nodes are members, so that the next one is the fifth. The rules apply even if they are late.
+    async fn wait_for_four_members(&mut self) {
+        for waited in 0..JOINS_WITHIN {
+            if self.nodes[&WATCHER].handle().details().await.unwrap().members.len() >= ENOUGH_MEMBERS {
+                return;
+            }
+            println!("{}: fewer than four are members after {waited} s", self.now());
+            self.watch(1).await;
+        }
     }
 
     async fn sleep_until(&mut self, time: u64) {
