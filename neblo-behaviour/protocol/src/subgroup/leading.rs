@@ -146,6 +146,8 @@ impl<P: Peer> Subgroups<P> {
         if let Some(redirect) = self.redirect(ctx, &statement) {
             return ctx.out.send(&contact, SubgroupMessage::Redirect(redirect));
         }
+        // If this peer's clock has been corrected since its statement, the newcomer would refuse the list.
+        self.renew_statements(ctx);
         self.observations.clear_unreachable(from);
         if let Some(leading) = &mut self.leading {
             leading.removed.retain(|gone| *gone != from);

@@ -237,7 +237,7 @@ impl<P: Peer> Subgroups<P> {
         }
     }
 
-    /// Renews this peer's statements when half of their time has passed, or at once when its addresses or its speed change.
+    /// Renews this peer's statements when half of their time has passed, or at once when its addresses, its speed or its date change.
     ///
     /// Also sends a statement again if an older one arrived last, and stands on the list.
     pub(super) fn renew_statements(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
@@ -252,6 +252,7 @@ impl<P: Peer> Subgroups<P> {
                 own.guest == (place == Place::Guest)
                     && !has_new_addresses(ctx.me, own)
                     && !has_new_speed
+                    && !own.is_from_future(ctx.unix)
                     && own.sealing == self.sealing
             };
             if own.is_none_or(|own| own.expires > due && is_right(own)) {

@@ -91,13 +91,18 @@ impl<P: Peer> Statement<P> {
         statement.sign(keys)
     }
 
+    /// Returns whether a clock that is far ahead of `unix` has dated it.
+    pub(super) fn is_from_future(&self, unix: u64) -> bool {
+        self.expires > unix.saturating_add(STATEMENT_LASTS + MAX_CLOCK_DIFFERENCE)
+    }
+
     /// Returns whether a statement is valid: signed by the member, paid for, not expired, and not too long-lived.
     ///
     /// The signature comes last, because checking it is expensive.
     pub fn is_valid(&self, keys: &dyn Keys<P>, cost: &JoinCost, unix: u64) -> bool {
         let is_short = self.contact.addresses().count() <= MAX_ADDRESSES
             && self.contact.addresses().all(|address| address.len() <= MAX_ADDRESS_LEN);
-        let lasts = unix < self.expires && self.expires <= unix.saturating_add(STATEMENT_LASTS + MAX_CLOCK_DIFFERENCE);
+        let lasts = unix < self.expires && !self.is_from_future(unix);
         is_short
             && lasts
             && cost.is_paid(&self.identity, week_of(self.expires), self.paid)

@@ -172,6 +172,27 @@ fn a_holder_with_a_wrong_clock_releases_nothing() {
 }
 
 #[test]
+fn a_founder_whose_clock_is_wrong_by_days_stops_no_post() {
+    for days in [-3, 3, 400] {
+        run(async |net| {
+            let mut members = start_with_holder(&net).await;
+            members.iter().for_each(Member::kill);
+            members[0].set_clock_offset(days * DAY);
+            members[0].restart().await;
+            net.advance(10 * MINUTE).await;
+            for member in &mut members[1..] {
+                member.restart().await;
+                net.advance(SECOND).await;
+            }
+            members[4].handle().hold_posts(true).await.unwrap();
+            open_board(&members[0]).post("now").await.unwrap();
+            open_board(&members[2]).post_later("later").await.unwrap();
+            net.wait_until(async || list_notes(&members[3]) == ["now", "later"]).await;
+        });
+    }
+}
+
+#[test]
 fn posts_expire_only_if_another_member_has_that_date() {
     run(async |net| {
         let mut members = net.start_circle(4).await;

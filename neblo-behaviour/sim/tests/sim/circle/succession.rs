@@ -48,3 +48,19 @@ fn members_replace_a_leader_that_has_stepped_down_unnoticed() {
         friends.wait_until_together(&Vec::from_iter(0..PEOPLE), 20);
     }
 }
+
+#[test]
+fn a_leader_whose_clock_is_corrected_takes_members_at_once() {
+    for days in [-3, 3, 400] {
+        let mut friends = Friends::gather(1, 5, Config::default());
+        (0..5).for_each(|member| friends.sim.kill(member));
+        friends.sim.set_clock_offset(0, days * 86_400);
+        friends.restart(0);
+        friends.sim.run(Duration::from_secs(600));
+        assert_eq!(leader_of(&friends.sim, 0), Some(0));
+
+        friends.sim.set_clock_offset(0, 0);
+        (1..5).for_each(|member| friends.restart(member));
+        friends.wait_until_together(&[0, 1, 2, 3, 4], 5);
+    }
+}

@@ -26,7 +26,7 @@ fn create_sighting(at: u64, is_withdrawal: bool) -> Sighting {
 /// Returns a history in which one post appears with its batch. With a rule, something in it breaks that.
 fn create_history(broken: Option<Rule>) -> History {
     let mut history = History::default();
-    let mut note = Note { ids: vec![ID], calls: vec![create_call(DAY, Ok(DUE))], withdrawals: Vec::new() };
+    let mut note = Note { ids: vec![ID], calls: vec![create_call(DAY, Ok(DUE))], ..Note::default() };
     let mut sightings = vec![create_sighting(DUE, false)];
     match broken {
         None => history.meetings.push(create_meeting(DUE + DAY, [true; 2])),
@@ -42,6 +42,10 @@ fn create_history(broken: Option<Rule>) -> History {
         Some(APostStaysOnItsLastDay) => history.meetings.push(create_meeting(DUE + 30 * DAY - 3_600, [false; 2])),
         Some(NoPostAppearsEarly) => sightings[0].at -= 3_600,
         Some(AWithdrawnPostNeverAppears) => note.withdrawals.push(create_call(DAY + 9, Ok(DUE))),
+        Some(NoBackupUndoesARecall) => {
+            note.withdrawals.push(create_call(DAY + 9, Ok(DUE)));
+            note.is_restored = true;
+        }
         Some(AWithdrawnPostGoes) => {
             note.withdrawals.push(create_call(DUE + 1, Ok(DUE + 1)));
             history.meetings.push(create_meeting(DUE + DAY, [true; 2]));

@@ -29,6 +29,7 @@ pub(super) enum Rule {
     APostStaysOnItsLastDay,
     NoPostAppearsEarly,
     AWithdrawnPostNeverAppears,
+    NoBackupUndoesARecall,
     AWithdrawnPostGoes,
     ARecallTellsNothing,
     NoPostComesTwice,
@@ -190,7 +191,9 @@ impl Case<'_> {
         }
         let Some((call, due)) = self.find_promise(&self.note.withdrawals) else { return };
         let Some(appeared) = appeared.filter(|appeared| *appeared <= call.ended) else {
-            return tally.check(Rule::AWithdrawnPostNeverAppears, appeared.is_none(), self);
+            let rule =
+                if self.note.is_restored { Rule::NoBackupUndoesARecall } else { Rule::AWithdrawnPostNeverAppears };
+            return tally.check(rule, appeared.is_none(), self);
         };
         // A batch that comes during the call promises no more than a later one. If its holder is lost, the author repeats the withdrawal.
         let is_immediate = due <= if call.is_for_batch { call.began } else { call.ended };

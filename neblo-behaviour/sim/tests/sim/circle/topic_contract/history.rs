@@ -47,6 +47,8 @@ pub(super) struct Note {
     pub(super) ids: Vec<Id>,
     pub(super) calls: Vec<Call>,
     pub(super) withdrawals: Vec<Call>,
+    /// Whether a member has restored a backup from before its recall.
+    pub(super) is_restored: bool,
 }
 
 /// A node has offered its readers something that it did not have before.

@@ -17,7 +17,7 @@ use self::checker::Rule::{self, *};
 
 const USUAL_SEEDS: usize = 4;
 /// How often each rule must apply in so many seeds.
-const LEAST: [(Rule, usize); 15] = [
+const LEAST: [(Rule, usize); 16] = [
     (PostingSucceedsInCalmTimes, 25),
     (WithdrawingSucceedsInCalmTimes, 4),
     (APostAppears, 25),
@@ -27,6 +27,7 @@ const LEAST: [(Rule, usize); 15] = [
     (APostStaysOnItsLastDay, 15),
     (NoPostAppearsEarly, 20),
     (AWithdrawnPostNeverAppears, 4),
+    (NoBackupUndoesARecall, 1),
     (AWithdrawnPostGoes, 8),
     (ARecallTellsNothing, 6),
     (NoPostComesTwice, 40),

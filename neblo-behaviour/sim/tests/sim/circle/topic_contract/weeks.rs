@@ -18,6 +18,8 @@ use super::history::{DAY, History};
 use super::world::{MEMBERS, World};
 
 const HOUR: u64 = 3_600;
+/// Seconds in which a member that starts hears of the recalls.
+const MEETS_WITHIN: u64 = 60;
 const SESSIONS: usize = 12;
 /// A repeat misses about one evening in ten.
 const EVENINGS: usize = 5;
@@ -184,9 +186,28 @@ impl Story {
         let author = Some(first.member).filter(|author| self.world.friends.sim.living().contains(author));
         if is_posted {
             let member = author.filter(|_| self.rng.random_bool(0.8)).unwrap_or(member);
-            self.world.withdraw(member, number, is_for_batch, victim);
+            self.withdraw_and_restore(member, number, is_for_batch, victim);
         } else if let Some(author) = author.filter(|_| self.world.now() < first.ended + 7 * DAY) {
             self.world.try_post(author, number, victim);
+        }
+    }
+
+    /// Withdraws a note. After every other recall, the caller or a holder restores a backup from before it, and meets the others before the batch.
+    fn withdraw_and_restore(&mut self, member: u32, number: usize, is_for_batch: bool, victim: Victim) {
+        let holder = self.world.holders.iter().copied().find(|holder| self.world.is_online(*holder));
+        let restorer = if number.is_multiple_of(3) { member } else { holder.unwrap_or(member) };
+        let backup = self.world.back_up(restorer);
+        self.world.withdraw(member, number, is_for_batch, victim);
+        let history = &self.world.history;
+        let note = &history.notes[number];
+        let has_appeared = note.ids.iter().any(|id| history.sightings.contains_key(id));
+        let is_recalled = !has_appeared && note.withdrawals.last().is_some_and(|call| call.result.is_ok());
+        let situation = self.world.describe_situation(restorer);
+        let meets_others = victim.is_none() && !situation.is_split && !situation.has_wrong_clock;
+        let is_before_batch = self.world.now() + MEETS_WITHIN < self.world.find_next_batch();
+        if is_recalled && number % 2 == 1 && meets_others && is_before_batch && self.world.restore(backup) {
+            self.world.history.notes[number].is_restored = true;
+            self.world.run(MEETS_WITHIN);
         }
     }
 

@@ -50,6 +50,12 @@ impl Computer {
     }
 }
 
+pub(super) struct Backup {
+    member: u32,
+    disk: BTreeMap<String, Vec<u8>>,
+    entries: BTreeMap<Id, bool>,
+}
+
 pub(super) struct World {
     pub(super) friends: Friends,
     pub(super) holders: BTreeSet<u32>,
@@ -102,13 +108,25 @@ impl World {
         self.clock_offsets.insert(member, seconds);
     }
 
+    /// Corrects the first member's clock once it reaches two others, because a real node takes the median of its peers' clocks.
+    ///
+    /// All come back through that member. The other clocks stay wrong, which is harder than real life.
+    fn correct_first_clock(&mut self) {
+        let living = self.friends.sim.living();
+        let Some(&first) = living.first() else { return };
+        let find_side = |member: u32| self.friends.sim.conditions().partition.get(member as usize);
+        if living.iter().filter(|member| find_side(**member) == find_side(first)).count() > 2 {
+            self.set_clock_offset(first, 0);
+        }
+    }
+
     pub(super) fn is_online(&self, member: u32) -> bool {
         self.friends.sim.living().contains(&member)
     }
 
     pub(super) fn describe_situation(&self, caller: u32) -> Situation {
         let mut online = self.friends.sim.living();
-        // The simulator corrects no clock, so a member with a wrong one may be kept out. The others must do without it.
+        // A member with a wrong clock may be kept out. The others must do without it.
         online.retain(|member| self.read_clock(*member) == self.now());
         let partition = &self.friends.sim.conditions().partition;
         Situation {
@@ -156,9 +174,26 @@ impl World {
         self.friends.sim.command(member, |token| Command::HoldPosts { token, on });
     }
 
+    pub(super) fn back_up(&self, member: u32) -> Backup {
+        let computer = &self.computers.borrow()[member as usize];
+        Backup { member, disk: computer.disk.clone(), entries: computer.entries.clone() }
+    }
+
+    /// Starts a member with its backup. Returns false, and does nothing, if its readers have got more since.
+    pub(super) fn restore(&mut self, backup: Backup) -> bool {
+        if self.computers.borrow()[backup.member as usize].entries != backup.entries {
+            return false;
+        }
+        self.kill(backup.member);
+        self.computers.borrow_mut()[backup.member as usize].disk = backup.disk;
+        self.start(backup.member);
+        true
+    }
+
     pub(super) fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.friends.sim.run(Duration::from_secs(1));
+            self.correct_first_clock();
             self.record_sightings();
             self.record_attendance();
         }
