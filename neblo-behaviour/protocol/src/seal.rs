@@ -157,3 +157,68 @@ macro_rules! signed {
     )* };
 }
 pub(crate) use signed;
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use rand::rngs::StdRng;
+
+    use super::*;
+    use crate::stand_in::StandInKeys;
+
+    /// Defines keys that have only the required methods, and those that are given.
+    macro_rules! define_keys {
+        ($name:ident { $($method:item)* }) => {
+            struct $name;
+
+            impl Keys<u32> for $name {
+                fn generate(&self, _: &mut dyn Rng) -> ([u8; 32], [u8; 32]) { unreachable!() }
+                fn public(&self, _: &[u8; 32]) -> [u8; 32] { unreachable!() }
+                fn seal(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8]) -> Vec<u8> { unreachable!() }
+                fn open(&self, _: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> { unreachable!() }
+                fn seal_layer(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8; LAYER_PLAIN], _: &mut [u8]) -> [u8; LAYER] { unreachable!() }
+                fn open_layer(&self, _: &[u8; 32], _: &[u8; LAYER], _: &mut [u8]) -> Option<[u8; LAYER_PLAIN]> { unreachable!() }
+                fn identity(&self) -> Vec<u8> { unreachable!() }
+                fn sign(&self, _: &[u8]) -> Vec<u8> { unreachable!() }
+                fn verify(&self, _: &u32, _: &[u8], _: &[u8], _: &[u8]) -> bool { unreachable!() }
+                $($method)*
+            }
+        };
+    }
+
+    #[test]
+    fn keys_without_the_optional_methods_prove_and_accept_nothing() {
+        define_keys!(BareKeys {});
+        assert_eq!(BareKeys.agree(&[1; 32], &[2; 32]), None);
+        assert_eq!(BareKeys.find_join_proof(&JoinCost::new("test", 8), 3), None);
+        assert!(!BareKeys.verify_key(b"identity", b"message", b"signature"));
+    }
+
+    #[test]
+    fn keys_of_earlier_releases_still_give_their_proof_of_work() {
+        define_keys!(EarlierKeys {
+            fn paid(&self, _: &JoinCost, week: u64) -> Option<u64> {
+                Some(week + 4)
+            }
+        });
+        assert_eq!(EarlierKeys.find_join_proof(&JoinCost::new("test", 8), 3), Some(7));
+    }
+
+    #[test]
+    fn a_layer_has_the_length_that_released_nodes_expect() {
+        assert_eq!(LAYER, 128);
+    }
+
+    #[test]
+    fn a_value_is_padded_to_the_first_size_that_it_fits() {
+        let keys = StandInKeys::new(0);
+        let value = [7_u8; 20];
+        let least = to_bytes(&value).len() + 4 + SEAL_OVERHEAD;
+        for (sizes, expected) in [([least - 1, least], Some(least)), ([200, 256], Some(200)), ([0, least - 1], None)] {
+            let sealed: Option<Blob<256>> =
+                seal_padded(&keys, &mut StdRng::seed_from_u64(1), &keys.public(&[1; 32]), &value, &sizes);
+            assert_eq!(sealed.as_ref().map(|sealed| sealed.len()), expected);
+            assert!(sealed.is_none_or(|sealed| open_padded(&keys, &[1; 32], &sealed) == Some(value)));
+        }
+    }
+}

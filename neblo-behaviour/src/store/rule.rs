@@ -50,3 +50,15 @@ impl Rule for ContentHash {
         true
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_is_the_key_of_one_value_only() {
+        let key = ContentHash::key("hello");
+        assert!(ContentHash.is_valid(&key, b"hello") && !ContentHash.is_valid(&key, b"hallo"));
+        assert!(ContentHash.is_immutable());
+    }
+}

@@ -146,4 +146,13 @@ mod tests {
         let newer = SignedRecord::sign(&ann, "status", 2, "away").unwrap();
         assert_eq!(SignedRecords.compare(&record.key(), &newer.to_bytes(), &record.to_bytes()), Ordering::Greater);
     }
+
+    #[test]
+    fn a_reader_gets_the_signed_version_and_data_and_expects_newer_ones() {
+        let signer = Keypair::ed25519_from_bytes([1; 32]).unwrap();
+        let value = SignedRecord::sign(&signer, "status", 7, "here").unwrap().to_bytes();
+        let record = SignedRecord::from_bytes(&value).unwrap();
+        assert_eq!((record.version(), record.data()), (7, b"here".as_slice()));
+        assert!(!SignedRecords.is_immutable());
+    }
 }

@@ -255,4 +255,23 @@ mod tests {
         assert!(!other.verify_key(&other.identity(), b"message", &signature));
         assert!(!other.verify_key(&keys.identity(), b"message", b""));
     }
+
+    #[test]
+    fn the_seed_of_services_depends_on_identity_and_network_alone() {
+        let derive =
+            |key, network| SwarmKeys::new(Keypair::ed25519_from_bytes([key; 32]).unwrap()).service_seed(network);
+        assert_eq!(derive(1, "chess"), derive(1, "chess"));
+        assert_ne!(derive(1, "chess"), derive(2, "chess"));
+        assert_ne!(derive(1, "chess"), derive(1, "choir"));
+    }
+
+    #[test]
+    #[allow(deprecated)]
+    fn only_a_free_network_has_its_proof_of_work_at_the_first_call() {
+        let keys = SwarmKeys::new(Keypair::generate_ed25519());
+        for (bits, proof) in [(0, Some(0)), (1, None)] {
+            let cost = JoinCost::new("test", bits);
+            assert_eq!([keys.find_join_proof(&cost, 3), keys.paid(&cost, 4)], [proof; 2]);
+        }
+    }
 }

@@ -120,8 +120,32 @@ mod tests {
     }
 
     #[test]
-    fn an_overlong_signature_is_refused() {
-        assert!(AddressMessage::decode(&[sign_message().encode(), vec![0; MAX_SIGNATURE]].concat()).is_err());
+    fn a_message_names_its_network_and_the_peer_of_each_address() {
+        let message = sign_message();
+        let address = format!("/ip4/192.0.2.7/tcp/4001/p2p/{}", message.peers[0].id);
+        assert_eq!(message.network(), "chess");
+        assert_eq!(message.addresses(), [address.parse::<Multiaddr>().unwrap()]);
+    }
+
+    #[test]
+    fn peers_addresses_and_the_signature_are_accepted_up_to_their_limits() {
+        let sample = sign_message();
+        for (peers, addresses, signature, is_accepted) in [
+            (1, 1, 64, true),
+            (MAX_PEERS, MAX_ADDRESSES, MAX_SIGNATURE, true),
+            (0, 1, 64, false),
+            (MAX_PEERS + 1, 1, 64, false),
+            (1, MAX_ADDRESSES + 1, 64, false),
+            (1, 1, MAX_SIGNATURE + 1, false),
+        ] {
+            let peer = InvitedPeer::new(sample.peers[0].id, vec![sample.peers[0].addresses[0].clone(); addresses]);
+            let message = AddressMessage { peers: vec![peer; peers], signature: vec![0; signature], ..sample.clone() };
+            assert_eq!(
+                AddressMessage::decode(&message.encode()).is_ok(),
+                is_accepted,
+                "{peers}, {addresses}, {signature}"
+            );
+        }
     }
 
     fn fuzz(run: Run) {

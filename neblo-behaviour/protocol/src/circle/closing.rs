@@ -280,3 +280,70 @@ impl Closings {
 fn may_vouch(closed: &BTreeMap<CodeId, ClosedCode>, chain: &Chain) -> bool {
     list_codes(chain).all(|(id, step)| closed.get(&id).is_none_or(|code| code.named.contains(&step.member)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::circle::tests::{close, code_id, found, invite, remove};
+    use crate::stand_in::StandInKeys;
+
+    #[test]
+    fn the_founder_each_code_and_all_codes_have_limited_room_for_records() {
+        let founder = found();
+        let [ann, bob] = [1, 2].map(|peer| invite(&founder, 1_000 + peer, 1, peer).unwrap());
+        for (earlier, count, by, has_room) in [
+            (&founder, 1_023, &founder, true),
+            (&founder, 1_024, &founder, false),
+            (&ann, 63, &ann, true),
+            (&ann, 64, &ann, false),
+            (&bob, 3_071, &ann, true),
+            (&bob, 3_072, &ann, false),
+            (&bob, 3_072, &founder, true),
+        ] {
+            let filler = close(earlier, 7, &[]).remove(0);
+            let records = (0..count).map(|id| (u128::to_be_bytes(id), filler.clone())).collect();
+            let mut closings = Closings { records, ..Closings::default() };
+            assert_eq!(closings.add(&StandInKeys::new(0), &close(by, 8, &[])[0]), has_room, "after {count}");
+        }
+    }
+
+    #[test]
+    fn each_code_and_all_codes_have_limited_room_for_arrivals() {
+        for (code, count, has_room) in [(1_000, 255, true), (1_000, 256, false), (7, 4_095, true), (7, 4_096, false)] {
+            let mut closings = Closings::default();
+            closings.record_chain(&invite(&found(), code, 1, 1).unwrap(), 1);
+            let ((id, _), filler) = closings.arrivals.pop_first().unwrap();
+            let members = (0..count).map(|member| Blob::new(usize::to_be_bytes(member).to_vec()).unwrap());
+            closings.arrivals = members.map(|member| ((id.clone(), member), filler.clone())).collect();
+            closings.record_chain(&invite(&found(), 1_000, 1, 2).unwrap(), 1);
+            assert_eq!(closings.arrivals().count() > count, has_room, "after {count}");
+        }
+    }
+
+    #[test]
+    fn an_arrival_keeps_the_time_at_which_it_was_first_seen() {
+        let mut closings = Closings::default();
+        for seen in [1, 2] {
+            closings.record_chain(&invite(&found(), 1_000, 1, 1).unwrap(), seen);
+        }
+        let arrivals: Vec<_> = closings.arrivals().map(|arrival| (arrival.code.clone(), arrival.seen)).collect();
+        assert_eq!(arrivals, [(code_id(1_000), 1)]);
+    }
+
+    #[test]
+    fn a_removal_forgets_only_the_arrivals_through_its_code_below_its_signer() {
+        let founder = found();
+        let [ann, bob] = [1, 2].map(|peer| invite(&founder, 1_000 + peer, 1, peer).unwrap());
+        for (by, code, expected) in
+            [(&founder, 1_001, vec![2, 4]), (&founder, 7, vec![1, 2, 5]), (&ann, 7, vec![1, 2, 4, 5])]
+        {
+            let mut closings = Closings::default();
+            for (inviter, code, member) in [(&ann, 7, 3), (&bob, 7, 4), (&ann, 8, 5)] {
+                closings.record_chain(&invite(inviter, code, 0, member).unwrap(), 1);
+            }
+            closings.apply_removal(&remove(by, code));
+            let left: BTreeSet<u8> = closings.arrivals().map(|arrival| arrival.member[0]).collect();
+            assert_eq!(Vec::from_iter(left), expected);
+        }
+    }
+}

@@ -354,3 +354,43 @@ impl<P: Peer> Roster<P> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::circle::tests::{create_roster, found, invite, remove, sign_pass};
+    use crate::stand_in::StandInKeys;
+
+    #[test]
+    fn one_pass_too_many_halves_the_roster_but_needed_ones_stay() {
+        let filler = sign_pass(1, found());
+        for (count, left) in [(1_024, 1_024), (1_025, 512)] {
+            let mut roster = create_roster(0, found());
+            roster.passes =
+                (1..=count).map(|peer| (peer, Pass { contact: Contact::bare(peer), ..filler.clone() })).collect();
+            roster.make_room(|peer| peer == count);
+            assert_eq!(roster.passes.len(), left);
+            assert!(roster.pass(count).is_some());
+        }
+    }
+
+    #[test]
+    fn the_founder_and_all_codes_have_limited_room_for_removals() {
+        let founder = found();
+        let [ann, bob] = [1, 2].map(|peer| invite(&founder, 1_000 + peer, 1, peer).unwrap());
+        for (earlier, count, by, has_room) in [
+            (&founder, 1_023, &founder, true),
+            (&founder, 1_024, &founder, false),
+            (&bob, 4_799, &ann, true),
+            (&bob, 4_800, &ann, false),
+            (&bob, 4_800, &founder, true),
+        ] {
+            let keys = StandInKeys::new(0);
+            let mut roster = create_roster(0, found());
+            roster.add_removal(&keys, &remove(earlier, 7)).unwrap();
+            let ((code, _), filler) = roster.removals.pop_first().unwrap();
+            roster.removals = (0..count).map(|signer| ((code.clone(), signer), filler.clone())).collect();
+            assert_eq!(roster.add_removal(&keys, &remove(by, 8)).is_some(), has_room, "after {count}");
+        }
+    }
+}

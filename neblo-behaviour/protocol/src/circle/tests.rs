@@ -7,26 +7,26 @@ use crate::codec::{Blob, List, from_bytes, to_bytes};
 use crate::context::Contact;
 use crate::stand_in::StandInKeys;
 
-fn found() -> Chain {
+pub(super) fn found() -> Chain {
     Chain::found(&StandInKeys::new(0))
 }
 
 /// Returns the chain of `member`, who has used a code of the peer at the end of `inviter`.
-fn invite(inviter: &Chain, code: u32, people: u8, member: u32) -> Option<Chain> {
+pub(super) fn invite(inviter: &Chain, code: u32, people: u8, member: u32) -> Option<Chain> {
     let keys = StandInKeys::new(u32::from_le_bytes(*inviter.member().first_chunk().unwrap()));
     let code = StandInKeys::new(code);
     inviter.invite(&keys, &code, [0; 16], people)?.accept(&code, &StandInKeys::new(member).identity())
 }
 
-fn create_roster(me: u32, chain: Chain) -> Roster<u32> {
+pub(super) fn create_roster(me: u32, chain: Chain) -> Roster<u32> {
     Roster::new(&StandInKeys::new(me), me, &Circle::new(chain, Vec::new()))
 }
 
-fn sign_pass(peer: u32, chain: Chain) -> Pass<u32> {
+pub(super) fn sign_pass(peer: u32, chain: Chain) -> Pass<u32> {
     create_roster(peer, chain).sign_pass(&StandInKeys::new(peer), &Contact::bare(peer), 1)
 }
 
-fn code_id(code: u32) -> CodeKey {
+pub(super) fn code_id(code: u32) -> CodeKey {
     CodeKey::new(StandInKeys::new(code).identity()).unwrap()
 }
 
@@ -69,7 +69,7 @@ fn the_founders_own_computers_are_one_person() {
 fn a_chain_has_at_most_eight_steps() {
     let chain = (1..=8).try_fold(found(), |chain, member| invite(&chain, 1_000 + member, 0, member)).unwrap();
     assert!(chain.is_valid(&StandInKeys::new(0)));
-    assert_eq!(invite(&chain, 2_000, 0, 9), None);
+    assert_eq!(chain.invite(&StandInKeys::new(8), &StandInKeys::new(2_000), [0; 16], 0), None);
 }
 
 #[test]
@@ -134,6 +134,10 @@ fn only_the_founders_computers_raise_the_size_limit() {
     let friend = invite(&found(), 1_000, 1, 1).unwrap();
     let forgeries = [
         ("a friend's own", sign_size_limit(1, friend.clone(), 100)),
+        (
+            "two steps away",
+            sign_size_limit(3, invite(&invite(&found(), 1_001, 0, 2).unwrap(), 1_002, 0, 3).unwrap(), 100),
+        ),
         ("in the founder's name", sign_size_limit(1, found(), 100)),
         ("with a false chain", sign_size_limit(1, claim_founders_computer(&friend), 100)),
         ("of another circle", sign_size_limit(9, Chain::found(&StandInKeys::new(9)), 100)),
@@ -173,7 +177,7 @@ fn false_nodes_push_no_friend_out_of_the_roster_or_its_memory() {
 }
 
 /// Returns the records by which the peer at the end of `by` closes a code at the time 100.
-fn close(by: &Chain, code: u32, members: &[u32]) -> Vec<ClosingRecord> {
+pub(super) fn close(by: &Chain, code: u32, members: &[u32]) -> Vec<ClosingRecord> {
     let keys = StandInKeys::new(u32::from_le_bytes(*by.member().first_chunk().unwrap()));
     let members: Vec<_> = members.iter().map(|member| StandInKeys::new(*member).identity()).collect();
     Closing::sign(&keys, by, code_id(code), &members, 100).0
@@ -259,6 +263,121 @@ fn a_restarted_inviter_knows_all_who_came_through_a_code() {
     assert!(admits(&mut other, 70, &invite(&found(), 1_000, 1, 70).unwrap(), 200));
     // It also names those whom its application has left out.
     assert_eq!(hear(0, &mut founder, &close(&found(), 1_000, &[])).0.len(), 2);
+}
+
+#[test]
+fn only_a_valid_pass_with_news_replaces_the_known_one() {
+    let keys = StandInKeys::new(0);
+    let [first, second] = [1_000, 1_001].map(|code| invite(&found(), code, 1, 1).unwrap());
+    let sign = |chain: &Chain, address: u8, issued| {
+        create_roster(1, chain.clone()).sign_pass(&StandInKeys::new(1), &Contact::new(1, vec![vec![address]]), issued)
+    };
+    for (kind, pass, result) in [
+        ("earlier", sign(&first, 2, 4), Err(Refused::Known)),
+        ("only later", sign(&first, 1, 6), Err(Refused::Known)),
+        ("moved in the same second", sign(&first, 2, 5), Ok(())),
+        ("moved later", sign(&first, 2, 6), Ok(())),
+        ("with another chain", sign(&second, 1, 6), Ok(())),
+        ("with a false chain", sign(&claim_founders_computer(&first), 1, 6), Err(Refused::Invalid)),
+        ("the roster's own", sign_pass(0, found()), Err(Refused::Known)),
+    ] {
+        let mut roster = create_roster(0, found());
+        let known = sign(&first, 1, 5);
+        roster.add_pass(&keys, known.clone(), 5).unwrap();
+        assert_eq!(roster.add_pass(&keys, pass.clone(), 6), result, "{kind}");
+        assert_eq!(roster.pass(1), Some(if result.is_ok() { &pass } else { &known }), "{kind}");
+    }
+}
+
+/// Returns the removal by which the peer at the end of `by` takes a code back.
+pub(super) fn remove(by: &Chain, code: u32) -> Removal {
+    let keys = StandInKeys::new(u32::from_le_bytes(*by.member().first_chunk().unwrap()));
+    Removal { by: by.clone(), code: code_id(code), signature: Blob::default() }.sign(&keys)
+}
+
+#[test]
+fn only_present_members_remove_and_close_codes_and_each_only_once() {
+    let keys = StandInKeys::new(0);
+    let [friend, removed] = [1, 2].map(|peer| invite(&found(), 1_000 + peer, 1, peer).unwrap());
+    let mut roster = create_roster(0, found());
+    roster.add_removal(&keys, &remove(&found(), 1_002)).unwrap();
+    for (kind, by, is_taken) in [
+        ("of another circle", Chain::found(&StandInKeys::new(9)), false),
+        ("removed", removed, false),
+        ("with a false chain", claim_founders_computer(&friend), false),
+        ("a friend", friend, true),
+    ] {
+        let removal = remove(&by, 7);
+        let record = close(&by, 8, &[]).remove(0);
+        assert!(!roster.add_closing(&keys, &ClosingRecord { closed: 99, ..record.clone() }), "{kind}, but changed");
+        for is_new in [is_taken, false] {
+            assert_eq!(roster.add_removal(&keys, &removal).is_some(), is_new, "{kind}");
+            assert_eq!(roster.add_closing(&keys, &record), is_new, "{kind}");
+            assert_eq!([roster.has_removal(&removal), roster.has_closing(&record)], [is_taken; 2], "{kind}");
+        }
+    }
+}
+
+#[test]
+fn digests_are_equal_only_for_the_same_removals_and_closings() {
+    let digest = |codes: &[u32]| {
+        let mut roster = create_roster(0, found());
+        for code in codes {
+            roster.add_removal(&StandInKeys::new(0), &remove(&found(), *code)).unwrap();
+            hear(0, &mut roster, &close(&found(), *code, &[]));
+        }
+        (roster.digest_removals(), roster.digest_closings())
+    };
+    assert_eq!(digest(&[]), (None, None));
+    assert_eq!(digest(&[1, 2]), digest(&[2, 1]));
+    assert_ne!(digest(&[1, 2]).0, digest(&[1, 3]).0);
+    assert_ne!(digest(&[1, 2]).1, digest(&[1, 3]).1);
+}
+
+#[test]
+fn a_latecomer_is_shown_the_closing_of_its_own_code() {
+    let mut roster = create_roster(0, found());
+    let closing = close(&found(), 1_000, &[]);
+    hear(0, &mut roster, &[closing.clone(), close(&found(), 1_001, &[])].concat());
+    let pass = sign_pass(1, invite(&found(), 1_000, 1, 1).unwrap());
+    assert_eq!(roster.add_pass(&StandInKeys::new(0), pass, 200), Err(Refused::Closed(closing)));
+}
+
+#[test]
+fn a_node_knows_whether_it_was_removed_or_came_too_late() {
+    for (is_removed, is_late) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut roster = create_roster(1, invite(&found(), 1_000, 1, 1).unwrap());
+        roster.add_removal(&StandInKeys::new(1), &remove(&found(), if is_removed { 1_000 } else { 7 })).unwrap();
+        hear(1, &mut roster, &close(&found(), 1_000, &[if is_late { 2 } else { 1 }]));
+        assert_eq!((roster.is_removed(), roster.is_latecomer()), (is_removed || is_late, is_late));
+        assert_eq!(roster.describe(&[]).is_latecomer, is_late && !is_removed);
+    }
+}
+
+#[test]
+fn the_status_names_each_code_with_its_inviter_members_and_end() {
+    let mut roster = create_roster(0, found());
+    assert!(admits(&mut roster, 1, &invite(&found(), 1_000, 2, 1).unwrap(), 1));
+    roster.add_removal(&StandInKeys::new(0), &remove(&found(), 1_001)).unwrap();
+    hear(0, &mut roster, &close(&found(), 1_000, &[1]));
+    let founder = StandInKeys::new(0).identity();
+    assert_eq!(roster.founder(), founder);
+    let members = vec![StandInKeys::new(1).identity()];
+    let unused = KnownCode { inviter: founder, ..KnownCode::default() };
+    let closed = KnownCode { key: code_id(1_000), people: 2, members, is_closed: true, ..unused.clone() };
+    let removed = KnownCode { key: code_id(1_001), is_removed: true, ..unused };
+    assert_eq!(roster.describe(&[]).codes, [closed, removed]);
+}
+
+#[test]
+fn the_size_limit_only_rises() {
+    let keys = StandInKeys::new(0);
+    let mut roster = create_roster(0, found());
+    roster.state_size_limit(&keys, 100);
+    assert_eq!(roster.size_limit(), Some(&sign_size_limit(0, found(), 100)));
+    for (members, is_taken) in [(99, false), (100, false), (101, true)] {
+        assert_eq!(roster.add_size_limit(&keys, sign_size_limit(0, found(), members)), is_taken, "{members}");
+    }
 }
 
 fuzz_tests!(fuzz);

@@ -6,6 +6,7 @@ use rand::rngs::StdRng;
 use super::*;
 use crate::codec::{Blob, List, to_bytes};
 use crate::context::Outputs;
+use crate::seal::Keys;
 use crate::stand_in::StandInKeys;
 
 type Out = Outputs<u32, Subgroups<u32>>;
@@ -150,4 +151,92 @@ fn a_reader_of_the_registry_takes_only_rows_that_their_leaders_have_signed() {
         act(&mut reader, |reader, ctx| reader.on_registry_answer(ctx, 1, Ok(answer)));
         assert_eq!(reader.leader_of(OTHER_SUBGROUP).is_some(), signer == OTHER_LEADER);
     }
+}
+
+#[test]
+fn a_statement_lasts_at_most_a_day_and_a_wrong_time_zone() {
+    let keys = StandInKeys::new(MEMBER);
+    for (left, is_valid) in [(0, false), (1, true), (38 * 3_600, true), (38 * 3_600 + 1, false)] {
+        let statement = Statement::of(&keys, &Contact::bare(MEMBER), [0; 32], SUBGROUP, 1_000 + left, false);
+        assert_eq!(statement.is_valid(&keys, &JoinCost::new("test", 0), 1_000), is_valid, "{left} seconds");
+    }
+}
+
+#[test]
+fn a_statement_has_at_most_four_short_addresses() {
+    let keys = StandInKeys::new(MEMBER);
+    let create_contact = |lengths: &[usize]| Contact::new(MEMBER, lengths.iter().map(|len| vec![0; *len]).collect());
+    let own = Statement::of(&keys, &create_contact(&[65, 64, 1, 2, 3, 4]), [0; 32], SUBGROUP, 3_600, false);
+    assert!(own.contact.is_same(&create_contact(&[64, 1, 2, 3])));
+    for (lengths, is_valid) in [(vec![64; 4], true), (vec![1; 5], false), (vec![1, 65], false)] {
+        let statement = Statement { contact: create_contact(&lengths), ..own.clone() }.sign(&keys);
+        assert_eq!(statement.is_valid(&keys, &JoinCost::new("test", 0), 0), is_valid, "{lengths:?}");
+    }
+}
+
+#[test]
+fn a_statement_needs_its_proof_of_work() {
+    let keys = StandInKeys::new(MEMBER);
+    let cost = JoinCost::new("test", 4);
+    for is_paid in [false, true] {
+        let paid = (0..1_000).find(|nonce| cost.is_paid(&keys.identity(), 0, *nonce) == is_paid).unwrap();
+        let statement = Statement { paid, ..sign_statement(MEMBER, SUBGROUP, MEMBER) }.sign(&keys);
+        assert_eq!(statement.is_valid(&keys, &cost, 0), is_paid);
+    }
+}
+
+#[test]
+fn a_signed_row_expires_with_its_statement() {
+    for (unix, is_valid) in [(3_599, true), (3_600, false)] {
+        assert_eq!(
+            sign_row(OTHER_LEADER).is_valid(&StandInKeys::new(MEMBER), &JoinCost::new("test", 0), unix),
+            is_valid
+        );
+    }
+}
+
+#[test]
+fn a_subgroup_is_full_once_its_size_reaches_its_limit() {
+    for (size, is_full) in [(None, false), (Some(74), false), (Some(75), true), (Some(76), true)] {
+        let info = SubgroupInfo::<u32> { request: 1, subgroup: Some(SUBGROUP), leader: None, size, full: Some(75) };
+        assert_eq!(info.is_full(), is_full, "{size:?}");
+    }
+}
+
+#[test]
+fn the_size_of_a_list_leaves_out_its_guests() {
+    for (guest, size) in [(false, 4), (true, 3)] {
+        let newcomer = Statement { guest, ..sign_statement(NEWCOMER, SUBGROUP, NEWCOMER) };
+        assert_eq!(sign_list(Some(newcomer), LEADER).size(), size);
+    }
+}
+
+#[test]
+fn only_roots_of_one_version_with_other_members_contradict_each_other() {
+    let root = sign_list(None, LEADER).list_root();
+    let other = ListRoot { members: [7; 32], ..root.clone() };
+    assert!(root.contradicts(&other) && !root.contradicts(&root));
+    assert!(!root.contradicts(&ListRoot { subgroup: OTHER_SUBGROUP, ..other.clone() }));
+    assert!(!root.contradicts(&ListRoot { term: 2, ..other.clone() }));
+    assert!(!root.contradicts(&ListRoot { version: 2, ..other }));
+}
+
+#[test]
+fn only_the_registered_leader_unregisters_and_not_for_an_earlier_term() {
+    for (signer, term, is_valid) in
+        [(OTHER_LEADER, 0, false), (OTHER_LEADER, 1, true), (OTHER_LEADER, 2, true), (FELLOW, 1, false)]
+    {
+        let request = Unregister::of(&StandInKeys::new(signer), OTHER_SUBGROUP, term);
+        assert_eq!(
+            request.is_valid(&StandInKeys::new(MEMBER), &sign_row(OTHER_LEADER)),
+            is_valid,
+            "{signer} in term {term}"
+        );
+    }
+}
+
+#[test]
+fn a_question_for_the_subgroup_marks_a_newcomer_and_a_leaders_news_do_not() {
+    assert!(SubgroupMessage::<u32>::AskSubgroup(AskSubgroup { request: 1 }).is_from_newcomer());
+    assert!(!SubgroupMessage::LeaderNews(sign_row(OTHER_LEADER)).is_from_newcomer());
 }
