@@ -191,6 +191,25 @@ mod tests {
         assert!(Declined::read(&write_row(&Declined::new(list_ids(5_000))), &[5; 32]).unwrap().is_cut);
     }
 
+    #[test]
+    fn a_keeper_of_release_0_2_4_serves_no_growing_copies() {
+        let row = KeeperMark::encode(&to_keypair([2; 32]), &[5; 32]);
+        assert!(KeeperMark::serves_growing(&row));
+        let older = KeeperMark { serves_growing: false, ..cbor::decode(&row, MAX_ENCODED).unwrap() };
+        assert!(!KeeperMark::serves_growing(&cbor::encode(&older, MAX_ENCODED).unwrap()));
+    }
+
+    #[test]
+    fn only_its_keeper_can_say_that_a_copy_is_whole() {
+        let identity = to_keypair([2; 32]);
+        let keeper = libp2p::identity::PublicKey::from(identity.public()).to_peer_id();
+        let id = LeaseId { key: [1; 32], serial: 7 };
+        let read = |mark: &CopyMark| CopyMark::read(&mark.add_to(&write_row(&Declined::default()))?, &[5; 32], id);
+        let mark = CopyMark::sign(&identity, &[5; 32], id, false);
+        assert_eq!(read(&mark), Some(Holder { keeper, is_whole: false }));
+        assert_eq!(read(&CopyMark { is_whole: true, ..mark }), None);
+    }
+
     fn fuzz(run: Run) {
         let declined = Declined::new(list_ids(3));
         run.fuzz("what a keeper declines", &[write_row(&declined)], |bytes| {

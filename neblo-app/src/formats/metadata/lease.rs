@@ -172,6 +172,21 @@ mod tests {
         assert_eq!(days, [[20_034; 7].as_slice(), &[20_041; 7], &[20_048]].concat());
     }
 
+    #[test]
+    fn only_metadata_that_leaves_room_for_a_keepers_mark_gets_a_lease() {
+        let mut photo = describe_photo();
+        photo.tags.extend((10..39).map(|key| (key.to_string(), "x".repeat(256))));
+        photo.tags.insert("rest".into(), "x".repeat(24));
+        let room = MAX_ENCODED - LEASE_ROOM - photo.encode().unwrap().len();
+        photo.tags.insert("rest".into(), "x".repeat(24 + room));
+        let lease = Lease::sign([1; 32], u64::MAX, u32::MAX, &photo).unwrap();
+        let leased = lease.add_to(&photo.encode_since(u32::MAX).unwrap()).unwrap();
+        assert!(CopyMark::sign(&to_keypair([2; 32]), &[5; 32], lease.id, true).add_to(&leased).is_some());
+        photo.tags.insert("rest".into(), "x".repeat(25 + room));
+        assert!(photo.encode().is_ok());
+        assert_eq!(Lease::sign([1; 32], 7, 100, &photo), None);
+    }
+
     fn fuzz(run: Run) {
         let (photo, keeper) = (describe_photo(), to_keypair([2; 32]));
         let lease = Lease::sign([1; 32], 7, 100, &photo).unwrap();

@@ -244,6 +244,52 @@ mod tests {
         assert_eq!(RevocationRow::decode(&RevocationRow { change: other.change, ..row }.encode()), None);
     }
 
+    #[test]
+    fn each_kind_of_row_arrives_with_its_scope_and_has_a_digest_of_its_own() {
+        let replaced = RevocationRow::sign([1; 32], 7, 100, false);
+        let cases = [
+            (sign_files([]).remove(0), Scope::Files(&[]), false),
+            (sign_files([to_prefix(&[3; 32])]).remove(0), Scope::Files(&[0x0303_0303_0303_0303]), false),
+            (replaced.revocation.unwrap().into(), Scope::Unspecified, true),
+            (replaced.clone(), Scope::Version, true),
+            (replaced.mark_deleted([1; 32]), Scope::Deleted, true),
+            (RevocationRow::sign([1; 32], 7, 100, true), Scope::Final, true),
+        ];
+        let mut digests = BTreeSet::new();
+        for (row, scope, is_whole) in cases {
+            let read = RevocationRow::decode(&row.encode()).unwrap();
+            assert_eq!((read.scope(), read.is_for_whole_version()), (scope, is_whole));
+            assert!(digests.insert(read.digest()), "{scope:?}");
+        }
+    }
+
+    #[test]
+    fn a_deletion_counts_only_from_the_publisher_and_for_its_version() {
+        let row = RevocationRow::sign([1; 32], 7, 100, false);
+        for (secret, serial, is_valid) in [([1; 32], 7, true), ([2; 32], 7, false), ([1; 32], 8, false)] {
+            let deleted = RevocationRow::sign([1; 32], serial, 100, false).mark_deleted(secret);
+            let change =
+                row.change.clone().map(|change| Change { deletion: deleted.change.unwrap().deletion, ..change });
+            assert_eq!(RevocationRow::decode(&RevocationRow { change, ..row.clone() }.encode()).is_some(), is_valid);
+        }
+    }
+
+    #[test]
+    fn a_signed_row_is_refused_if_it_is_too_long_or_its_parts_disagree() {
+        let sign = |files| RevocationRow::sign_change([1; 32], 7, 100, Some(vec![3; files]));
+        let revoke = |last_day, is_final| Some(Revocation::sign([1; 32], 7, last_day, is_final));
+        for row in [
+            sign(MAX_FILES_PER_ROW + 1),
+            RevocationRow { revocation: revoke(100, false), ..sign(0) },
+            RevocationRow { revocation: revoke(101, false), ..sign(1) },
+            RevocationRow { revocation: revoke(100, true), ..sign(1) },
+            RevocationRow { revocation: None, ..sign(1) },
+        ] {
+            assert!(row.is_signed());
+            assert_eq!(RevocationRow::decode(&row.encode()), None);
+        }
+    }
+
     fn fuzz(run: Run) {
         let samples: Vec<_> = list_samples().iter().map(RevocationRow::encode).collect();
         run.fuzz("revocations", &samples, |bytes| {

@@ -154,4 +154,23 @@ mod tests {
         assert!(sign(&mut backup, "album", 20_001).1.may_follow(&later));
         assert!(!sign(&mut signer, "other", 20_002).1.may_follow(&later));
     }
+
+    #[test]
+    fn the_numbers_of_a_day_begin_anywhere_grow_each_second_and_leave_room_before_the_next_day() {
+        let signer = Signer { secret: [1; 32], number: 0 };
+        let find_offset = |day| {
+            let first = signer.find_lowest_number(day * DAY);
+            assert_eq!(signer.find_lowest_number(day * DAY + DAY - 1), first + DAY - 1);
+            first.checked_sub(day << 20).unwrap()
+        };
+        let highest = (20_000..20_200).map(find_offset).max().unwrap();
+        assert!((NUMBERS_PER_DAY - 3 * DAY..NUMBERS_PER_DAY - 2 * DAY).contains(&highest), "{highest}");
+    }
+
+    #[test]
+    fn all_releases_sign_the_same_bytes() {
+        let album = Metadata::collection("album".into(), [1; 32], 50, 900);
+        let expected = [&b"neblo 1 signed version\0\0\0\0\0\0\0\x07"[..], &[1; 32], b"\0\0\0\0\0\0\0\x32\x01album"];
+        assert_eq!(write_statement(&album, 7), expected.concat());
+    }
 }

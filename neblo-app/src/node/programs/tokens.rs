@@ -209,3 +209,6 @@ impl Tokens {
         Ok(table)
     }
 }
+
+#[cfg(test)]
+mod tests;

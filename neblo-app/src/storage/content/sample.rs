@@ -65,3 +65,34 @@ impl Sink for Sample {
         *self.attributes.lock() = Some(attributes);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::content::{Content, MemoryContent, empty_root};
+
+    #[test]
+    fn a_sample_is_missing_until_its_group_matches_the_root() {
+        let content = MemoryContent::new(vec![7; 49_152]);
+        let sample = Sample::random(content.root(), 49_152);
+        assert_eq!((sample.root(), sample.len(), sample.present()), (content.root(), 49_152, 0));
+        let range = sample.missing().remove(0);
+        assert_eq!(range.end - range.start, GROUP);
+        for (source, is_honest) in [(MemoryContent::new(vec![8; 49_152]), false), (content, true)] {
+            let mut slice = Vec::new();
+            source.encode(range.clone(), &mut slice).unwrap();
+            assert_eq!(sample.write_slice(range.clone(), &slice).is_ok(), is_honest);
+            assert_eq!(sample.missing().is_empty(), is_honest);
+        }
+        assert!(Sample::random(empty_root(), 0).missing().is_empty());
+    }
+
+    #[test]
+    fn a_sample_asks_for_attributes_until_it_has_them() {
+        let sample = Sample::random([7; 32], 9);
+        assert!(sample.wants_attributes());
+        sample.describe(vec![Attributes(true, Some(5))]);
+        assert!(!sample.wants_attributes());
+        assert_eq!(sample.attributes(), [Attributes(true, Some(5))]);
+    }
+}

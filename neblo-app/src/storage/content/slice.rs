@@ -298,6 +298,41 @@ mod tests {
         assert!(MemoryTarget::new(content.root(), 0, 10).is_err());
     }
 
+    #[test]
+    fn the_length_of_each_slice_is_known_in_advance() {
+        for len in [1, GROUP, GROUP + 1, 4 * GROUP, 7 * GROUP - 1] {
+            let content = MemoryContent::new(vec![7; len as usize]);
+            let groups = len.div_ceil(GROUP);
+            for (from, to) in (0..groups).flat_map(|from| (from + 1..=groups).map(move |to| (from, to))) {
+                let range = from * GROUP..len.min(to * GROUP);
+                let mut slice = Vec::new();
+                content.encode(range.clone(), &mut slice).unwrap();
+                assert_eq!(measure_slice(&range, len), slice.len() as u64, "{range:?} of {len}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_target_tells_what_it_wants_and_what_it_has() {
+        let content = MemoryContent::new(bytes(40_000));
+        let target = MemoryTarget::new(content.root(), 40_000, 40_000).unwrap();
+        assert_eq!((target.root(), target.len(), target.is_empty()), (content.root(), 40_000, false));
+        let mut slice = Vec::new();
+        content.encode(16_384..32_768, &mut slice).unwrap();
+        target.write_slice(16_384..32_768, &slice).unwrap();
+        assert_eq!((target.missing(), target.present()), (vec![0..16_384, 32_768..40_000], 16_384));
+        assert!(MemoryTarget::new(crate::storage::content::empty_root(), 0, 0).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_target_asks_for_attributes_until_it_has_them() {
+        let target = MemoryTarget::new([7; 32], 9, 9).unwrap();
+        assert!(target.wants_attributes());
+        target.describe(vec![Attributes(true, Some(5))]);
+        assert!(!target.wants_attributes());
+        assert_eq!(target.attributes(), [Attributes(true, Some(5))]);
+    }
+
     proptest! {
         #[test]
         fn hostile_slices_never_panic(

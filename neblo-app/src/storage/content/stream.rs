@@ -76,7 +76,7 @@ impl Sink for OrderedTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::content::{Content, MemoryContent};
+    use crate::storage::content::{Content, MAX_WINDOW, MemoryContent};
 
     #[test]
     fn bytes_come_in_order_and_a_reader_that_left_is_noticed() {
@@ -116,5 +116,15 @@ mod tests {
         assert!(reader.is_empty() && target.present() == 0);
         target.write_slice(0..40_000, &slice).unwrap();
         assert_eq!(reader.try_recv().unwrap(), [7; 40_000]);
+    }
+
+    #[test]
+    fn a_reader_of_a_range_asks_for_nothing_else() {
+        for (range, missing) in [(16_384..32_768, 16_384..32_768), (32_768..49_152, 32_768..40_000)] {
+            let target = OrderedTarget::new([7; 32], 40_000, mpsc::channel(1).0).unwrap().with_range(range);
+            assert_eq!((target.root(), target.len()), ([7; 32], 40_000));
+            assert_eq!(target.missing(), [missing]);
+            assert_eq!((target.limit_window(), target.wants_attributes()), (MAX_WINDOW, false));
+        }
     }
 }

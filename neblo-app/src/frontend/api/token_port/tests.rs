@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::serve_tokens;
+use super::{MAX_CONNECTIONS, serve_tokens};
 use crate::{
     model::{Grant, NewToken},
     node::{Node, tests::node},
@@ -45,8 +45,7 @@ async fn is_served(socket: TcpStream, token: &str, headers: &str) -> bool {
     let head = format!("GET /v1/framework HTTP/1.1\r\n{headers}\r\nAuthorization: Bearer {token}\r\n\r\n");
     socket.write_all(head.as_bytes()).await.unwrap();
     let mut status = [0; 12];
-    socket.read_exact(&mut status).await.unwrap();
-    &status == b"HTTP/1.1 200"
+    socket.read_exact(&mut status).await.is_ok() && &status == b"HTTP/1.1 200"
 }
 
 #[tokio::test]
@@ -57,6 +56,23 @@ async fn the_port_refuses_unknown_tokens_and_web_pages() {
     assert!(!is_served(port.connect(), &format!("{token}0"), HOST).await);
     assert!(!is_served(port.connect(), token, "Host: example.org").await);
     assert!(!is_served(port.connect(), token, &format!("{HOST}\r\nOrigin: http://example.org")).await);
+}
+
+#[tokio::test]
+async fn a_full_port_closes_further_connections() {
+    neblo_platform::descriptors::raise_limit();
+    let port = Port::open().await;
+    // A paused clock stands still while a blocking task runs. So the silent connections stay open, also on a slow machine.
+    let (_running, ended) = tokio::sync::oneshot::channel::<()>();
+    let _blocker = tokio::task::spawn_blocking(|| ended.blocking_recv());
+    tokio::time::pause();
+    let mut silent = Vec::new();
+    for _ in 1..MAX_CONNECTIONS {
+        silent.push(tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port.granted.port)).await.unwrap());
+    }
+    let last = port.connect();
+    assert!(is_served(last.try_clone().unwrap(), &port.granted.token, HOST).await);
+    assert!(!is_served(port.connect(), &port.granted.token, HOST).await);
 }
 
 #[cfg(target_os = "linux")]
