@@ -192,10 +192,10 @@ impl Story {
         }
     }
 
-    /// Withdraws a note. After every other recall, the caller or a holder restores a backup from before it, and meets the others before the batch.
+    /// Withdraws a note. After some recalls, the caller or a holder restores a backup from before it, and meets the others before the batch.
     fn withdraw_and_restore(&mut self, member: u32, number: usize, is_for_batch: bool, victim: Victim) {
         let holder = self.world.holders.iter().copied().find(|holder| self.world.is_online(*holder));
-        let restorer = if number.is_multiple_of(3) { member } else { holder.unwrap_or(member) };
+        let restorer = if number.is_multiple_of(2) { member } else { holder.unwrap_or(member) };
         let backup = self.world.back_up(restorer);
         self.world.withdraw(member, number, is_for_batch, victim);
         let history = &self.world.history;
@@ -205,7 +205,7 @@ impl Story {
         let situation = self.world.describe_situation(restorer);
         let meets_others = victim.is_none() && !situation.is_split && !situation.has_wrong_clock;
         let is_before_batch = self.world.now() + MEETS_WITHIN < self.world.find_next_batch();
-        if is_recalled && number % 2 == 1 && meets_others && is_before_batch && self.world.restore(backup) {
+        if is_recalled && number.is_multiple_of(3) && meets_others && is_before_batch && self.world.restore(backup) {
             self.world.history.notes[number].is_restored = true;
             self.world.run(MEETS_WITHIN);
         }
