@@ -71,6 +71,7 @@ impl Tunnels {
             forwarding.spawn(async move {
                 let _permit = permit;
                 if let Err(problem) = tunnels.forward(&link, choices, local).await {
+                    tracing::debug!(target: "neblo", %problem, "a connection to a service failed");
                     // Many connections may fail for one reason, so some reports may be lost.
                     let _full = events.try_send(ConnectEvent::Failed(problem.into()));
                 }
