@@ -16,7 +16,7 @@ const MAX_ADDRESSES: usize = 4;
 /// Most remembered hosts of IPFS. Many of them stay for months.
 const MAX_IPFS_HOSTS: usize = 32;
 /// Most remembered addresses from the user's codes and messages. The oldest makes way.
-const MAX_GIVEN_OUT: usize = 8;
+pub(crate) const MAX_GIVEN_OUT: usize = 8;
 
 /// A host's saved state for one network. It names peers, so keep it private.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -44,7 +44,7 @@ pub(crate) fn build_transport(
         return Ok(join(circuits, own));
     }
     let tcp = match builder.interface {
-        Some(_) => build_tcp(BoundTcp::new(builder.monitor.clone()), builder)?,
+        Some(_) => build_tcp(BoundTcp::new(builder.monitor.clone(), builder.clock.clone()), builder)?,
         None => build_tcp(SharedPort::new(tcp::Config::default().nodelay(true)), builder)?,
     };
     let windows = QuicWindows::of(&builder.protocol);

@@ -9,6 +9,7 @@ use std::io;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use libp2p::autonat::v2::server;
 use libp2p::core::{Endpoint, transport::PortUse};
 use libp2p::swarm::derive_prelude::Either;
@@ -18,7 +19,7 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address_policy::is_public_endpoint;
+use neblo_behaviour::swarm::{address_policy::is_public_endpoint, clock::Sleep};
 
 /// Time for a client's address to answer. Libp2p's client waits for less than 10 s.
 ///
@@ -34,6 +35,8 @@ pub(crate) struct DialBack {
     pub(crate) serves: bool,
     /// Dials of clients' addresses, with their start.
     dials: BTreeMap<ConnectionId, Instant>,
+    /// Expires when the oldest of those becomes slow.
+    timer: Option<Sleep>,
     clock: Clock,
 }
 
@@ -46,7 +49,7 @@ impl DialBack {
 
     /// Fails slow dials, so that their clients get an answer.
     fn fail_slow_dials(&mut self, now: Instant) {
-        let slow = self.dials.iter().filter(|(_, since)| now > **since + ANSWERS_WITHIN);
+        let slow = self.dials.iter().filter(|(_, since)| now >= **since + ANSWERS_WITHIN);
         let slow: Vec<_> = slow.map(|(dial, _)| *dial).collect();
         for connection_id in slow {
             let failure = DialFailure { peer_id: None, error: &DialError::Aborted, connection_id };
@@ -107,9 +110,12 @@ impl NetworkBehaviour for DialBack {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        // The node polls its swarm twice a second, so this needs no timer.
         let now = self.clock.now();
         self.fail_slow_dials(now);
+        self.timer = self.dials.values().min().map(|since| self.clock.sleep(*since + ANSWERS_WITHIN - now));
+        if self.timer.as_mut().is_some_and(|timer| timer.poll_unpin(cx).is_ready()) {
+            cx.waker().wake_by_ref();
+        }
         let polled = self.server.poll(cx);
         if let Poll::Ready(ToSwarm::Dial { opts }) = &polled {
             self.dials.insert(opts.connection_id(), now);
@@ -122,14 +128,22 @@ impl NetworkBehaviour for DialBack {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_client_need_not_wait_for_a_dial_that_nobody_answers() {
-        let (mut server, start) = (DialBack::default(), Clock::system().now());
-        let dials = [0, 1].map(ConnectionId::new_unchecked);
-        server.dials = [(dials[0], start), (dials[1], start + ANSWERS_WITHIN)].into();
-        server.fail_slow_dials(start + ANSWERS_WITHIN);
-        assert_eq!(server.dials.len(), 2);
-        server.fail_slow_dials(start + 2 * ANSWERS_WITHIN);
-        assert!(server.dials.keys().eq(&dials[1..]));
+    #[tokio::test]
+    async fn a_client_need_not_wait_for_a_dial_that_nobody_answers() {
+        let mut server = DialBack::default();
+        let now = server.clock.now();
+        let [slow, new] = [0, 1].map(ConnectionId::new_unchecked);
+        server.dials =
+            [(slow, now + Duration::from_millis(50) - ANSWERS_WITHIN), (new, now + 10 * ANSWERS_WITHIN)].into();
+        // Nothing but its own timer wakes it.
+        let has_failed = std::future::poll_fn(|cx| {
+            assert!(server.poll(cx).is_pending());
+            if server.dials.contains_key(&slow) { Poll::Pending } else { Poll::Ready(()) }
+        });
+        tokio::select! {
+            biased;
+            () = Clock::system().sleep(2 * ANSWERS_WITHIN) => panic!("the slow dial has not failed"),
+            () = has_failed => assert!(server.dials.contains_key(&new)),
+        }
     }
 }

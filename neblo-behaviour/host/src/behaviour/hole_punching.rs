@@ -87,9 +87,11 @@ impl HolePunching {
         self.circuits.values().any(|circuit| circuit.is_due(now))
     }
 
-    /// Lists the times of the next tries.
-    pub(crate) fn list_retries(&self) -> impl Iterator<Item = Instant> {
-        self.circuits.values().filter_map(|circuit| circuit.next)
+    /// Lists when this node begins its next tries, and when it may answer those of others.
+    pub(crate) fn list_deadlines(&self) -> impl Iterator<Item = Instant> {
+        let asked = self.circuits.values().filter(|circuit| circuit.is_asked);
+        let answers = asked.filter_map(|circuit| Some(circuit.last_answer? + SHORTEST_PAUSE));
+        self.circuits.values().filter_map(|circuit| circuit.next).chain(answers)
     }
 
     /// Starts all tries that are due. Others see this node at `addresses`.

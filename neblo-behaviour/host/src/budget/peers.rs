@@ -1,18 +1,29 @@
 //! Tells the budget to whom each peer belongs, and how many frames wait for it.
 
 use std::collections::BTreeMap;
+use std::task::Context;
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::prefix::Prefix;
+use neblo_behaviour::{Behaviour, protocol::prefix::Prefix};
 
 use super::{Charge, MemoryBudget, Owner};
 use crate::swarm::AnySwarm;
 
+/// Bytes by which a peer's waiting frames may differ from its charge. It is more than an idle node sends.
+const CHARGE_TOLERANCE: usize = 16 * 1024;
+
 #[derive(Debug)]
 pub(crate) struct PeerAccounts {
     budget: MemoryBudget,
-    /// The frames that wait in the lanes of each peer.
-    lanes: BTreeMap<PeerId, Charge>,
+    lanes: BTreeMap<PeerId, Lane>,
+}
+
+/// The frames that wait for one peer.
+#[derive(Debug)]
+struct Lane {
+    /// `None` if the budget has evicted the peer.
+    charge: Option<Charge>,
+    bytes: usize,
 }
 
 impl PeerAccounts {
@@ -30,13 +41,41 @@ impl PeerAccounts {
         };
         let owners = members.into_iter().filter(|(peer, _)| people.admits(*peer)).map(find_owner).collect();
         self.budget.set_owners(owners);
-        let mut before = std::mem::take(&mut self.lanes);
+        self.charge_lanes(swarm);
+    }
+
+    /// Returns whether the waiting frames of any peer differ much from its charge, or the budget has evicted it. An eviction wakes the task.
+    pub(crate) fn is_outdated(&self, neblo: &Behaviour, cx: &Context<'_>) -> bool {
+        let mut charges = self.lanes.values().filter_map(|lane| lane.charge.as_ref());
+        if charges.any(|charge| charge.account().watch(cx).is_err()) {
+            return true;
+        }
+        let mut still_charged = 0;
         for (peer, bytes) in neblo.list_queued() {
-            let mut charge = before.remove(&peer).unwrap_or_else(|| self.budget.open_for(peer).open_charge());
+            let charged = self.lanes.get(&peer).map_or(0, |lane| lane.bytes);
+            if bytes.abs_diff(charged) > CHARGE_TOLERANCE {
+                return true;
+            }
+            still_charged += charged;
+        }
+        let charged: usize = self.lanes.values().map(|lane| lane.bytes).sum();
+        charged - still_charged > CHARGE_TOLERANCE
+    }
+
+    /// Charges each peer for its waiting frames, and disconnects those that the budget has evicted.
+    pub(crate) fn charge_lanes(&mut self, swarm: &mut dyn AnySwarm) {
+        let mut before = std::mem::take(&mut self.lanes);
+        for (peer, bytes) in swarm.behaviour().neblo.list_queued() {
+            let known = before.remove(&peer).and_then(|lane| lane.charge);
+            let mut charge = known.unwrap_or_else(|| self.budget.open_for(peer).open_charge());
             charge.set(bytes);
-            self.lanes.insert(peer, charge);
+            self.lanes.insert(peer, Lane { charge: Some(charge), bytes });
         }
         drop(before);
-        self.lanes.retain(|peer, charge| charge.account().check().inspect_err(|_| swarm.disconnect(*peer)).is_ok());
+        for (peer, lane) in &mut self.lanes {
+            if lane.charge.take_if(|charge| charge.account().check().is_err()).is_some() {
+                swarm.disconnect(*peer);
+            }
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use neblo_behaviour::Clock;
 use tokio::sync::{Notify, watch};
 
-/// Time after a change for which the host checks its timers each second. The longest wait that a change starts is 20 s.
+/// Time after a change in which [`ActivityWatch::pause`] keeps its interval. The longest wait that a change starts is 20 s.
 const SETTLES_WITHIN: Duration = Duration::from_secs(25);
 /// Longest time without a notice, as [`ActivityWatch::pause`] promises.
 pub(super) const LONGEST_REST: Duration = Duration::from_secs(30);
@@ -20,7 +20,7 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    pub(super) fn is_settled(&self, now: Instant) -> bool {
+    fn is_settled(&self, now: Instant) -> bool {
         now >= self.changed_at + SETTLES_WITHIN
     }
 }

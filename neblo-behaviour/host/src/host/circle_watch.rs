@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libp2p::Multiaddr;
 
-use super::{Host, Inner, Peer, Request};
+use super::{Host, Inner, Request};
 use crate::error::Error;
 
 /// Time from a change to the next look. A node that has just started or moved reaches a friend in this time, if it can.
@@ -36,25 +36,23 @@ impl Host {
 
 /// Runs until the host stops.
 pub(super) async fn watch_circle(host: Weak<Inner>) {
-    // Connections from before a change of address take a while to end. They show nothing about the new address.
-    let (mut addresses, mut connected, mut stale) = (Vec::new(), Vec::new(), Vec::<Peer>::new());
     let Some(mut activity) = host.upgrade().map(|host| host.shared.watch_activity()) else { return };
     let clock = activity.clock.clone();
     let mut next_dial = clock.now();
     for look in 0.. {
         let Some(host) = host.upgrade().map(Host).filter(|host| host.membership().circle.is_some()) else { return };
-        let before = std::mem::replace(&mut connected, host.peers());
-        if std::mem::replace(&mut addresses, host.list_ways_in()).iter().any(|old| !addresses.contains(old)) {
-            stale = before;
-        }
-        stale.retain(|old| connected.iter().any(|peer| (peer.id, peer.since) == (old.id, old.since)));
+        let addresses = host.list_ways_in();
+        let connected = host.peers();
+        // Connections from before a change of address take a while to end. They show nothing about the new address.
+        let moved_at = host.0.shared.lock().moved_at;
+        let is_fresh = connected.iter().all(|peer| moved_at.is_none_or(|moved_at| peer.since >= moved_at));
         let is_dial_due = clock.now() >= next_dial;
         if is_dial_due {
             next_dial = clock.now() + DIAL_EVERY;
         }
         let mut result = host.look_for_circle(is_dial_due).await.and(host.date_closings().await);
         if look > 0 || !host.has_known_addresses() {
-            result = result.and(host.review_addresses(addresses.clone(), stale.is_empty()).await);
+            result = result.and(host.review_addresses(addresses, is_fresh).await);
         }
         if let Err(error) = result {
             tracing::debug!(target: "neblo", %error, "cannot look after the circle");

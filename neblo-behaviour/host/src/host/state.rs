@@ -50,6 +50,8 @@ pub struct Peer {
 #[derive(Debug, Default)]
 pub(super) struct SwarmState {
     pub(super) address_facts: Arc<Facts>,
+    /// When the node has last lost an address at which others dial it.
+    pub(super) moved_at: Option<Instant>,
     /// Addresses at which others dial this node directly.
     pub(super) public_addresses: Vec<Multiaddr>,
     /// Dialable addresses of connected peers that relay.

@@ -8,16 +8,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::FutureExt;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, swarm::SwarmEvent};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address_policy::with_spare_port;
-use neblo_behaviour::swarm::{Event, clock::Sleep};
+use neblo_behaviour::swarm::Event;
+use neblo_behaviour::swarm::address_policy::{Facts, with_spare_port};
 use rand::seq::IteratorRandom;
 use tokio::sync::{mpsc, oneshot};
 
-use super::activity::{Activity, LONGEST_REST};
+use super::activity::LONGEST_REST;
 use super::bound_listeners::BoundListener;
 use super::events::record_event;
 use super::state::Shared;
@@ -28,12 +27,14 @@ use crate::budget::PeerAccounts;
 use crate::reach::AddressManager;
 use crate::swarm::AnySwarm;
 
-/// Interval between checks of the node's reachability, while something has changed lately. Swarm events trigger further checks.
-const POLL_EVERY: Duration = Duration::from_millis(500);
+/// Longest rest with the system's clock. Its timers stand still while the machine sleeps, so none expires when it wakes.
+const SYSTEM_CLOCK_REST: Duration = Duration::from_millis(500);
 /// Longest rest of a node without peers. The behaviour then has no timer that would notice the machine's sleep.
 const LONE_REST: Duration = Duration::from_secs(2);
-/// Bytes of frames for one peer that end the idle time, so that the memory budget learns of them. It is more than an idle node sends.
-const BACKLOG: usize = 16 * 1024;
+/// Pause before the node tries to listen on its interface again. The system reports nothing when a port becomes free.
+const LISTEN_RETRY: Duration = Duration::from_secs(1);
+/// Pause before the pass that follows a change. It lets the swarm run even if the facts never settle.
+const FOLLOW_UP_AFTER: Duration = Duration::from_millis(10);
 /// Most friends to dial for one request. They are drawn again each time.
 const MAX_DIALLED: usize = 16;
 /// Addresses of a lost friend that are dialled at once. Old ones stay silent for 10 s, and must not hold up the others.
@@ -58,6 +59,15 @@ pub(super) enum Request {
     Disconnect(oneshot::Sender<()>),
 }
 
+/// The reason why the swarm has woken the task.
+enum Wake {
+    Event(SwarmEvent<BehaviourEvent>),
+    /// The frames that wait for a peer have become more or fewer.
+    Backlog,
+    /// The machine has slept, or the state of a watched connection has changed.
+    Behaviour,
+}
+
 /// Polls the swarm, records its events, and keeps the node reachable.
 pub(super) async fn run_swarm(
     mut swarm: Box<dyn AnySwarm>,
@@ -69,9 +79,8 @@ pub(super) async fn run_swarm(
     uses_sockets: bool,
 ) {
     let swarm = &mut *swarm;
-    let mut timer = shared.clock.sleep(Duration::ZERO);
-    let mut rest = shared.clock.sleep(LONGEST_REST);
-    let mut is_idle = false;
+    let mut deadline = shared.clock.sleep(Duration::ZERO);
+    let mut news = reach.watch_news();
     let mut activity = *shared.activity.borrow();
     let mut published_at = shared.clock.now();
     let mut disconnecting = None;
@@ -100,22 +109,23 @@ pub(super) async fn run_swarm(
                 }
                 !is_routine
             }
-            () = reach.wait_for_news(), if is_idle => true,
-            () = &mut timer, if !is_idle => false,
-            event = poll_fn(|cx| poll_swarm(swarm, cx, is_idle.then_some((&mut rest, activity)))) => match event {
-                Some(event) => {
+            () = news.wait() => true,
+            () = &mut deadline => false,
+            wake = poll_fn(|cx| poll_swarm(swarm, cx, &reach, &accounts, activity.sleeps)) => match wake {
+                Wake::Event(event) => {
                     let concerns_reach = reach.on_swarm_event(swarm, &event);
                     let has_changed = is_change(&event, concerns_reach);
-                    if has_changed && is_idle {
-                        tracing::debug!(target: "neblo", ?event, "the node's rest ends");
-                    }
                     record_event(&shared, event);
                     if !concerns_reach && !has_changed {
                         continue;
                     }
                     has_changed
                 }
-                None => false,
+                Wake::Backlog => {
+                    accounts.charge_lanes(swarm);
+                    continue;
+                }
+                Wake::Behaviour => false,
             }
         };
         let has_slept = swarm.behaviour().neblo.count_sleeps() != activity.sleeps;
@@ -125,16 +135,18 @@ pub(super) async fn run_swarm(
             disconnect_all(swarm);
             reach.ask_again();
         }
+        let now = shared.clock.now();
         maintain_reach(swarm, &shared, &mut reach);
+        let mut listen_retry = None;
         for listener in &mut bound_listeners {
             if let Err(error) = listener.maintain(swarm, &shared, &shared.monitor.snapshot()) {
                 tracing::debug!(target: "neblo", %error, "cannot listen on the interface yet");
+                listen_retry = Some(now + LISTEN_RETRY);
             }
         }
         accounts.update(swarm, reach.list_members());
         let has_reach_changed = record_reach(&shared, &mut reach);
 
-        let now = shared.clock.now();
         if has_changed || has_slept {
             activity.changed_at = now;
         }
@@ -142,22 +154,19 @@ pub(super) async fn run_swarm(
             published_at = now;
             shared.publish_activity(|published| *published = activity);
         }
-        is_idle = activity.is_settled(now) && reach.is_idle() && !has_backlog(swarm);
-        if is_idle {
-            let next_look = uses_sockets.then(|| now + choose_longest_rest(swarm, &shared.clock));
-            let deadlines = reach.find_next_retry(swarm, now).into_iter().chain(next_look);
-            rest.reset(deadlines.fold(published_at + LONGEST_REST, Ord::min) - now);
-        } else {
-            timer.reset(POLL_EVERY);
-        }
+        let sleep_check = uses_sockets.then(|| now + choose_longest_rest(swarm, &shared.clock));
+        // Recording a change may save an address, and the next decisions depend on that.
+        let follow_up = has_reach_changed.then_some(now + FOLLOW_UP_AFTER);
+        let deadlines = [reach.find_next_deadline(swarm, now), listen_retry, sleep_check, follow_up];
+        let next = deadlines.into_iter().flatten().fold(published_at + LONGEST_REST, Ord::min);
+        deadline.reset(next.saturating_duration_since(shared.clock.now()));
     }
 }
 
 /// Returns how long the swarm may rest, so that the behaviour still notices the machine's sleep at once.
 fn choose_longest_rest(swarm: &dyn AnySwarm, clock: &Clock) -> Duration {
     if *clock == Clock::system() {
-        // Its timers stand still while the machine sleeps, so none expires when it wakes.
-        POLL_EVERY
+        SYSTEM_CLOCK_REST
     } else if swarm.list_connected().is_empty() {
         LONE_REST
     } else {
@@ -175,24 +184,25 @@ fn is_change(event: &SwarmEvent<BehaviourEvent>, concerns_reach: bool) -> bool {
     }
 }
 
-/// Polls for the next event. Returns `None` at the end of a rest, also if a backlog or the machine's sleep ends it.
-///
-/// The swarm comes first, so that the behaviour has noticed a sleep before any task looks.
+/// Polls for the next event, or for a change that the behaviour reports by no event.
 fn poll_swarm(
     swarm: &mut dyn AnySwarm,
     cx: &mut Context<'_>,
-    rest: Option<(&mut Sleep, Activity)>,
-) -> Poll<Option<SwarmEvent<BehaviourEvent>>> {
-    let polled = swarm.poll_event(cx);
-    let Some((timer, before)) = rest.filter(|_| polled.is_pending()) else { return polled.map(Some) };
-    if has_backlog(swarm) || swarm.behaviour().neblo.count_sleeps() != before.sleeps {
-        return Poll::Ready(None);
+    reach: &AddressManager,
+    accounts: &PeerAccounts,
+    sleeps: u64,
+) -> Poll<Wake> {
+    if let Poll::Ready(event) = swarm.poll_event(cx) {
+        return Poll::Ready(Wake::Event(event));
     }
-    timer.poll_unpin(cx).map(|()| None)
-}
-
-fn has_backlog(swarm: &dyn AnySwarm) -> bool {
-    swarm.behaviour().neblo.list_queued().any(|(_, bytes)| bytes > BACKLOG)
+    let neblo = &swarm.behaviour().neblo;
+    if neblo.count_sleeps() != sleeps || reach.has_watched_change(neblo) {
+        Poll::Ready(Wake::Behaviour)
+    } else if accounts.is_outdated(neblo, cx) {
+        Poll::Ready(Wake::Backlog)
+    } else {
+        Poll::Pending
+    }
 }
 
 /// Keeps the node reachable within what its saved state allows, and saves what it has disclosed.
@@ -220,13 +230,24 @@ pub(super) fn record_reach(shared: &Shared, reach: &mut AddressManager) -> bool 
     }
     state.public_addresses = public;
     state.relays = reach.list_relays();
-    state.address_facts = reach.facts();
+    let former_facts = std::mem::replace(&mut state.address_facts, reach.facts());
+    if has_lost_way_in(&former_facts, &state.address_facts) {
+        state.moved_at = Some(shared.clock.now());
+    }
     let (relays, answered) = (reach.list_public_relay_addresses(), reach.take_ipfs_hosts());
     if state.public_relays != relays || !answered.is_empty() {
         shared.save(|saved| [&answered, &relays].into_iter().for_each(|hosts| saved.add_ipfs_hosts(hosts)));
     }
     (state.public_relays, state.found) = (relays, reach.list_found());
     describe(&state) != before
+}
+
+fn has_lost_way_in(former: &Arc<Facts>, present: &Arc<Facts>) -> bool {
+    if Arc::ptr_eq(former, present) {
+        return false;
+    }
+    let ways_in = present.list_ways_in();
+    former.list_ways_in().iter().any(|address| !ways_in.contains(address))
 }
 
 fn dial_each(swarm: &mut dyn AnySwarm, shared: &Shared, addresses: Vec<Multiaddr>) {

@@ -19,6 +19,8 @@ use crate::swarm::AnySwarm;
 const MAX_BRIDGES: usize = 8;
 /// Pauses before dials through bridges. The first one leaves time for punching a hole. Streams wait for 10 s.
 const DIAL: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(60) };
+/// Pause before the node asks bridges for reservations. Most holes are open by then.
+const RESERVE_AFTER: Duration = Duration::from_secs(1);
 /// The peer with the higher id waits so much longer, so that one circuit is enough.
 const SECOND_WAITS: Duration = Duration::from_secs(1);
 /// Pause before the node asks a bridge again that has refused or ended a reservation.
@@ -52,9 +54,11 @@ impl Bridges {
         self.pauses.insert(bridge, now + ASK_AGAIN_AFTER);
     }
 
-    /// Whether a friend still needs a bridge.
-    pub(super) fn is_waiting(&self) -> bool {
-        !self.stuck.is_empty()
+    /// Lists when this node asks a bridge, dials a friend, or counts it as cut off.
+    pub(super) fn list_deadlines(&self) -> impl Iterator<Item = Instant> {
+        let stuck = self.stuck.values();
+        let of_friends = stuck.flat_map(|stuck| [stuck.since + RESERVE_AFTER, stuck.next, stuck.since + DIAL.longest]);
+        of_friends.chain(self.pauses.values().copied())
     }
 
     /// Counts the friends for which no bridge has turned up within a minute.
@@ -66,8 +70,7 @@ impl Bridges {
     pub(super) fn maintain(&mut self, swarm: &mut dyn AnySwarm, stuck: &BTreeSet<PeerId>, now: Instant) {
         self.pauses.retain(|_, until| now < *until);
         let due = self.take_due(*swarm.local_peer_id(), stuck, now);
-        // Most holes are open by then.
-        if self.stuck.values().all(|stuck| now < stuck.since + DIAL.first / 2) {
+        if self.stuck.values().all(|stuck| now < stuck.since + RESERVE_AFTER) {
             return;
         }
         let node = swarm.behaviour().neblo.node();

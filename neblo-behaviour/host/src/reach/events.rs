@@ -95,7 +95,7 @@ impl AddressManager {
             SwarmEvent::Behaviour(BehaviourEvent::Neblo(Event::SubgroupChanged { leader, .. })) => {
                 self.reservations.set_leader(*leader);
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Dcutr(_)) => {}
+            SwarmEvent::ExternalAddrConfirmed { .. } | SwarmEvent::Behaviour(BehaviourEvent::Dcutr(_)) => {}
             _ => return false,
         }
         true

@@ -43,6 +43,10 @@ impl Firewall {
         self.failures = 0;
     }
 
+    pub(super) fn next_test(&self) -> Option<Instant> {
+        self.next_test
+    }
+
     /// Returns whether a test is due, and schedules the next one in case nobody answers.
     pub(super) fn take_due_test(&mut self, now: Instant) -> bool {
         let is_due = self.next_test.is_some_and(|next| now >= next);

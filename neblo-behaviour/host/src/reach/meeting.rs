@@ -32,6 +32,8 @@ const SEARCH: Backoff = Backoff { first: Duration::from_secs(3), longest: Durati
 const SEARCH_FOR_RELAYS: Duration = Duration::from_secs(120);
 /// Time for a note to arrive before a search looks for it.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(1);
+/// Interval of passes during a walk. libp2p's Kademlia has no timer, and checks its time limits only when it is polled.
+const WALK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Most hosts that the node remembers of one search.
 const MAX_REMEMBERED: usize = 20;
 /// Most writers of notes that one search dials. Hosts near the key can add false ones.
@@ -125,15 +127,12 @@ impl Meeting {
         self.note.maintain(dht, key, addresses, now);
     }
 
-    /// Whether a relay or the DHT has yet to answer.
-    pub(super) fn is_waiting(&self) -> bool {
-        self.reservations.is_waiting() || !self.searching.is_empty() || self.note.is_being_written()
-    }
-
-    /// Lists when it searches, writes or asks a relay again.
-    pub(super) fn list_retries(&self) -> impl Iterator<Item = Instant> {
-        let deadlines = [self.search_due, self.check_due, Some(self.note.due())];
-        deadlines.into_iter().flatten().chain(self.reservations.list_retries())
+    /// Lists when it searches, writes or asks a relay again, and when a running walk needs the next look.
+    pub(super) fn list_deadlines(&self, now: Instant) -> impl Iterator<Item = Instant> {
+        let is_walking = !self.searching.is_empty() || self.note.is_being_written();
+        let walk_check = is_walking.then_some(now + WALK_CHECK_INTERVAL);
+        let deadlines = [self.search_due, self.check_due, Some(self.note.due()), walk_check];
+        deadlines.into_iter().flatten().chain(self.reservations.list_deadlines())
     }
 
     fn search(&mut self, dht: &mut Dht, unix: u64, now: Instant) {

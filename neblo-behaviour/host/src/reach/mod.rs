@@ -15,7 +15,9 @@
 //! | relays only for members, and fairly | `relay_clients` |
 //! | meets its friends through IPFS if nobody can be dialled | `meeting`, `public_relays`, `bridges` |
 //! | learns where others see it, to punch holes | `observed` |
+//! | closes connections that better ones have replaced | `spares` |
 //! | delays joining until others can reach it | `waiting` |
+//! | knows when to look again | `wakeups` |
 //! | states how others reach it | `describe` |
 //!
 //! It drives the libp2p behaviours in `behaviour`, and `router`.
@@ -32,12 +34,14 @@ mod public_relays;
 mod relay_clients;
 mod reports;
 mod reservations;
+mod spares;
 mod waiting;
+mod wakeups;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
@@ -57,6 +61,7 @@ use self::relay_clients::RelayClients;
 use self::reports::Reports;
 use self::reservations::Reservations;
 use self::waiting::Callers;
+use self::wakeups::WatchedConnection;
 use crate::builder::Builder;
 use crate::membership::Membership;
 use crate::name_lookup::ResolvedNames;
@@ -67,12 +72,6 @@ use crate::swarm::AnySwarm;
 
 /// Reservations within a mesh VPN. One relay may leave.
 const MESH_RELAYS: usize = 2;
-/// Time for both sides to move their frames from a circuit to a new direct connection.
-const CIRCUIT_KEPT: Duration = Duration::from_secs(15);
-/// The same at a public relay, which allows a node only 16 circuits. Frames move within 5 s.
-const LIMITED_KEPT: Duration = Duration::from_secs(6);
-/// Time for which a crowded node keeps a peer's second connection. The peer needs it only to learn where others see it.
-const SECOND_KEPT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 struct Connection {
@@ -134,6 +133,7 @@ pub(crate) struct AddressManager {
     /// Since when this node asks relays where they see it.
     learns_since: Option<Instant>,
     callers: Callers,
+    watched: Vec<WatchedConnection>,
     clock: Clock,
 }
 
@@ -251,37 +251,13 @@ impl AddressManager {
             swarm.disconnect(stranger);
         }
         self.punch_holes(swarm, now);
-        self.close_circuits(swarm, now);
-        self.make_room(swarm, now);
+        // Another thread may end the last stream of a spare. The watch comes first, so that it notices that.
+        self.watch_connections(&swarm.behaviour().neblo);
+        self.close_spares(swarm, now);
         let has_reservation = !self.reservations.list_relays().is_empty() || !self.list_public_relays().is_empty();
         let awaits_mesh = !self.mesh_reservations.is_empty() && self.mesh_reservations.list_relays().is_empty();
         let awaits_relay = !self.reservations.is_empty() || self.needs_public_relays() || awaits_mesh;
         self.callers.answer(need.relays == 0 || has_reservation, awaits_relay, now);
-    }
-
-    /// Whether nothing here waits for an answer.
-    pub(crate) fn is_idle(&self) -> bool {
-        let is_reserving = self.reservations.is_waiting() || self.mesh_reservations.is_waiting();
-        let is_meeting = self.meeting.as_ref().is_some_and(Meeting::is_waiting) || self.bridges.is_waiting();
-        !is_reserving && !is_meeting && self.learns_since.is_none() && self.callers.is_empty()
-    }
-
-    /// Returns when this node tries a relay, a hole or the DHT again.
-    pub(crate) fn find_next_retry(&self, swarm: &dyn AnySwarm, now: Instant) -> Option<Instant> {
-        let relays = self.reservations.list_retries().chain(self.mesh_reservations.list_retries());
-        let holes = swarm.behaviour().dcutr.inner.list_retries();
-        let meetings = self.meeting.iter().flat_map(Meeting::list_retries);
-        relays.chain(holes).chain(meetings).filter(|at| *at > now).min()
-    }
-
-    /// Waits until the machine's network or the router's answers change.
-    pub(crate) async fn wait_for_news(&mut self) {
-        let Some(router) = &mut self.router else { return std::future::pending().await };
-        tokio::select! {
-            true = self.monitor.wait_for_change() => {}
-            true = router.wait_for_change() => {}
-            else => std::future::pending().await,
-        }
     }
 
     /// Takes the latest interfaces and routes, and forgets what held only for the former ones.
@@ -410,40 +386,6 @@ impl AddressManager {
         let mut inbound = self.connections.values().filter(|connection| !connection.is_outbound);
         let has_mesh_callers = inbound.any(|connection| connection.mesh_address.is_some());
         self.relays && (self.plan.can_relay || has_mesh_callers || self.meeting.is_some())
-    }
-
-    /// Closes unused circuits to peers that have had a better connection for a while.
-    fn close_circuits(&self, swarm: &mut dyn AnySwarm, now: Instant) {
-        let list_settled = |is_better: fn(&Connection) -> bool, kept: Duration| -> BTreeSet<PeerId> {
-            self.connections.values().filter(|it| is_better(it) && now > it.since + kept).map(|it| it.peer).collect()
-        };
-        let direct = list_settled(|it| !it.is_circuit, CIRCUIT_KEPT);
-        let wide = list_settled(|it| !it.is_limited_relay, LIMITED_KEPT);
-        let is_replaced =
-            |it: &Connection| it.is_circuit && if it.is_limited_relay { &wide } else { &direct }.contains(&it.peer);
-        let circuits = self.connections.iter().filter(|(_, it)| is_replaced(it));
-        let neblo = &swarm.behaviour().neblo;
-        let unused: Vec<_> = circuits.filter(|(id, it)| !neblo.uses(&it.peer, **id)).map(|(id, _)| *id).collect();
-        for connection in unused {
-            swarm.close_connection(connection);
-        }
-    }
-
-    /// Closes unused second connections of peers if incoming ones become scarce. They would keep other homes out for minutes.
-    fn make_room(&self, swarm: &mut dyn AnySwarm, now: Instant) {
-        if self.connections.values().filter(|it| !it.is_outbound).count() < self.max_reservations {
-            return;
-        }
-        let mut direct: Vec<_> = self.connections.iter().filter(|(_, it)| !it.is_circuit).collect();
-        // A peer's reservation belongs to its oldest connection.
-        direct.sort_by_key(|(_, it)| it.since);
-        let mut seen = BTreeSet::new();
-        for (id, it) in direct {
-            let is_spare = !seen.insert(it.peer) && !it.is_outbound && now > it.since + SECOND_KEPT;
-            if is_spare && !swarm.behaviour().neblo.uses(&it.peer, *id) {
-                swarm.close_connection(*id);
-            }
-        }
     }
 
     /// Lists the connected peers that speak NEBLO, each with its network on the internet if it has one.

@@ -13,7 +13,7 @@ use super::{AddressManager, Connection};
 use crate::swarm::AnySwarm;
 
 /// Time for a relay to say where it sees this node. It takes two round trips over QUIC, and five over TCP.
-const LEARN_WITHIN: Duration = Duration::from_secs(1);
+pub(super) const LEARN_WITHIN: Duration = Duration::from_secs(1);
 
 impl Connection {
     /// This node's address as a public peer sees it. Strangers could connect to this node only to lie to it.

@@ -1,10 +1,13 @@
 //! Remembers across restarts what the node has disclosed, and whether it has joined through a VPN.
 
+use std::collections::BTreeSet;
+
 use neblo_behaviour::swarm::address::ip;
 use neblo_behaviour::swarm::address_policy::{is_public_endpoint, judge_stranger};
 
 use super::AddressManager;
-use crate::{builder::Builder, membership::Membership, saved_state::SavedState};
+use crate::saved_state::{MAX_GIVEN_OUT, SavedState};
+use crate::{builder::Builder, membership::Membership};
 
 /// The facts about a node's start that decide what it discloses.
 #[derive(Debug, Default)]
@@ -50,6 +53,8 @@ impl AddressManager {
         let has_told_address = saved.has_told_address || self.is_online && self.is_public();
         let printed = self.plan.reachable.iter().filter(|_| is_newcomer && self.origin.prints_addresses);
         let printed = printed.filter(|address| is_public_endpoint(address)).filter_map(ip);
+        // More hosts than the saved state keeps would push each other out without end.
+        let printed = BTreeSet::from_iter(printed).into_iter().take(MAX_GIVEN_OUT);
         let new_hosts: Vec<_> = printed.filter(|host| !saved.given_out.contains(host)).collect();
         if (needs_vpn, has_told_address) == (saved.needs_vpn, saved.has_told_address) && new_hosts.is_empty() {
             return None;

@@ -90,6 +90,11 @@ impl RelayClients {
         refused.map(|(peer, _)| peer).collect()
     }
 
+    /// Lists when each peer must have shown that it is a member.
+    pub(super) fn list_deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.since.values().map(|since| *since + SAYS_WITHIN)
+    }
+
     /// Returns the peers that must leave. In a circle, `admits` tells who has shown a pass.
     pub(super) fn take_strangers(&mut self, now: Instant, admits: impl Fn(PeerId) -> bool) -> Vec<PeerId> {
         let late = self.since.iter().filter(|(_, since)| now >= **since + SAYS_WITHIN);

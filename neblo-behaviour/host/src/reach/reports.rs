@@ -108,7 +108,7 @@ impl AddressManager {
         }
     }
 
-    /// Dials a relay over each IP version for which the node lacks a report. Its first connection has used only one of them.
+    /// Dials relays over each IP version for which the node lacks a report. Its first connection has used only one of them.
     pub(super) fn ask_for_reports(&mut self, swarm: &mut dyn AnySwarm) {
         for is_v6 in [false, true] {
             let is_doubted = !is_v6 && self.reports.is_doubted && !self.facts.hides_home();
@@ -116,7 +116,7 @@ impl AddressManager {
                 continue;
             }
             let relays = self.list_dialable();
-            if let Some((peer, address)) = self.reports.choose_relay(relays, is_v6) {
+            while let Some((peer, address)) = self.reports.choose_relay(relays.clone(), is_v6) {
                 let dial = DialOpts::peer_id(peer).condition(PeerCondition::Always).addresses(vec![address]);
                 if let Err(error) = swarm.dial(dial.allocate_new_port().build()) {
                     tracing::debug!(target: "neblo", %error, "cannot ask a relay where it sees this node");

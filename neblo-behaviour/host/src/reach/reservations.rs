@@ -124,14 +124,11 @@ impl Reservations {
         self.all.is_empty()
     }
 
-    /// Whether a relay has yet to answer.
-    pub(super) fn is_waiting(&self) -> bool {
-        self.all.iter().any(|reservation| !reservation.granted)
-    }
-
-    /// Lists the ends of the backoffs.
-    pub(super) fn list_retries(&self) -> impl Iterator<Item = Instant> {
-        self.backoffs.values().map(|backoff| backoff.until)
+    /// Lists when a relay's time to answer ends, and when this node may ask another one.
+    pub(super) fn list_deadlines(&self) -> impl Iterator<Item = Instant> {
+        let answers = self.all.iter().map(|reservation| reservation.since + RESERVED_WITHIN);
+        let next = self.all.last().map(|last| last.since + NEXT_AFTER);
+        answers.chain(next).chain(self.backoffs.values().map(|backoff| backoff.until))
     }
 
     /// Returns the relays that have granted a reservation.
@@ -257,7 +254,7 @@ impl Reservations {
         let granted: Vec<_> = granted.map(|reservation| (reservation.listener, reservation.relay)).collect();
         let is_lost = |it: &&Reservation| {
             // The reservation itself lasts as long as the connection. A new relay may not have stated its addresses yet.
-            now > it.since + RESERVED_WITHIN && !(it.granted && self.is_dialable(it))
+            now >= it.since + RESERVED_WITHIN && !(it.granted && self.is_dialable(it))
         };
         let mut useless: Vec<_> = self.all.iter().filter(is_lost).map(|it| it.listener).collect();
         useless.iter().for_each(|listener| self.lose(*listener, now));
@@ -388,8 +385,9 @@ mod tests {
         let listener = add(&mut reservations, false, start);
         let relay = reservations.all[0].relay;
         reservations.add_offer(relay, Offer::new(vec![V4.parse().unwrap()]));
-        assert!(reservations.remove_useless(need, start + RESERVED_WITHIN).is_empty());
-        let late = start + RESERVED_WITHIN + Duration::from_millis(1);
+        let late = start + RESERVED_WITHIN;
+        assert!(reservations.list_deadlines().any(|deadline| deadline == late));
+        assert!(reservations.remove_useless(need, late - Duration::from_millis(1)).is_empty());
         assert_eq!(reservations.remove_useless(need, late), [listener]);
         assert_eq!(reservations.choose(need.over, late), None);
         assert!(reservations.choose(need.over, late + FIRST_BACKOFF).is_some());

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use libp2p::core::{ConnectedPoint, Endpoint, transport::PortUse};
 use libp2p::{identify, identity::Keypair, relay, swarm::SwarmEvent};
 

@@ -31,8 +31,8 @@ impl Callers {
         self.0.push(Caller { reply, deadline, peers, peers_deadline: deadline });
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn list_deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.0.iter().flat_map(|caller| [caller.peers_deadline, caller.deadline])
     }
 
     pub(super) fn record_answer(&mut self, peer: &PeerId, now: Instant) {

@@ -68,7 +68,7 @@ pub(crate) struct Report {
 }
 
 /// For each IP version, the latest answer and the mapping that it concerns.
-type Answers = [(Option<Mapping>, RouterAnswer); 2];
+pub(crate) type Answers = [(Option<Mapping>, RouterAnswer); 2];
 
 /// The task that talks to the router. It ends with this value.
 #[derive(Debug)]
@@ -131,9 +131,8 @@ impl Router {
         Report { v4, v6 }
     }
 
-    /// Waits for another answer. Returns false if none will come.
-    pub(crate) async fn wait_for_change(&mut self) -> bool {
-        self.answers.changed().await.is_ok()
+    pub(crate) fn watch_answers(&self) -> watch::Receiver<Answers> {
+        self.answers.clone()
     }
 
     /// Closes all ports, and then drops `reply`.

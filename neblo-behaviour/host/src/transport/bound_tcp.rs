@@ -6,12 +6,15 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use futures::{FutureExt, future::BoxFuture};
 use libp2p::core::transport::{DialOpts, ListenerId, PortUse, TransportError, TransportEvent};
 use libp2p::{Multiaddr, Transport, multiaddr::Protocol, tcp::tokio::TcpStream};
+use neblo_behaviour::Clock;
 use neblo_behaviour::swarm::address::ip;
 use neblo_behaviour::swarm::address_policy::Network;
+use neblo_behaviour::swarm::clock::Sleep;
 use socket2::Type;
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -20,6 +23,8 @@ use crate::network_monitor::NetworkMonitor;
 
 /// Connections that wait to be accepted, as in libp2p. The system drops further ones.
 const BACKLOG: i32 = 1024;
+/// Pause after an error in accepting, as in libp2p. Without it, a process with too many open files would spin.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 type Accepted = Ready<io::Result<TcpStream>>;
 
@@ -35,11 +40,20 @@ pub(super) struct BoundTcp {
     /// At most two for each listener.
     events: VecDeque<TransportEvent<Accepted, io::Error>>,
     task: Waker,
+    pause: Option<Sleep>,
+    clock: Clock,
 }
 
 impl BoundTcp {
-    pub(super) fn new(monitor: NetworkMonitor) -> Self {
-        Self { monitor, listeners: Vec::new(), events: VecDeque::new(), task: Waker::noop().clone() }
+    pub(super) fn new(monitor: NetworkMonitor, clock: Clock) -> Self {
+        Self {
+            monitor,
+            listeners: Vec::new(),
+            events: VecDeque::new(),
+            task: Waker::noop().clone(),
+            pause: None,
+            clock,
+        }
     }
 
     fn listen(&mut self, id: ListenerId, at: SocketAddr) -> io::Result<()> {
@@ -95,6 +109,10 @@ impl Transport for BoundTcp {
         if let Some(event) = self.events.pop_front() {
             return Poll::Ready(event);
         }
+        if let Some(pause) = &mut self.pause {
+            std::task::ready!(pause.poll_unpin(cx));
+            self.pause = None;
+        }
         for listener in &self.listeners {
             match listener.socket.poll_accept(cx) {
                 Poll::Ready(Ok((stream, from))) => {
@@ -105,8 +123,12 @@ impl Transport for BoundTcp {
                         send_back_addr: write_address(from),
                     });
                 }
-                // The host polls its swarm again after a pause. An event would repeat the error at once.
-                Poll::Ready(Err(error)) => tracing::debug!(target: "neblo", %error, "cannot accept a connection"),
+                Poll::Ready(Err(error)) => {
+                    tracing::debug!(target: "neblo", %error, "cannot accept a connection");
+                    self.pause = Some(self.clock.sleep(ACCEPT_PAUSE));
+                    cx.waker().wake_by_ref();
+                    break;
+                }
                 Poll::Pending => {}
             }
         }
