@@ -63,7 +63,7 @@ pub(super) enum Extra {
     Port443,
 }
 
-/// What happens to one member overnight.
+/// One member's change overnight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     NewPublicAddress,

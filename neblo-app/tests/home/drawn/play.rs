@@ -23,7 +23,7 @@ const EVENING: Duration = Duration::from_secs(8);
 /// With fewer people, no node gets ready.
 const ENOUGH_PEOPLE: usize = 4;
 
-/// What has happened to one seed.
+/// The outcome of one seed.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     pub(super) seed: u64,

@@ -25,7 +25,7 @@ const WEB_PORT: u16 = 80;
 /// All of these ports, as `nft` writes them.
 pub(super) const PROBE_PORTS: &str = "80, 5100-5299";
 
-/// What a friend must know to connect.
+/// The knowledge that a friend needs to connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Address {
     Ip(IpAddr),

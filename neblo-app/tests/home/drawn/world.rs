@@ -22,7 +22,7 @@ const REBOOT: Duration = Duration::from_secs(5);
 /// The internet silently drops packets to this address.
 const DEAD_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xdead, 0, 0, 0, 0, 1);
 
-/// What the lab keeps for one member, beside the host.
+/// The lab's state for one member, beside the host.
 #[derive(Default)]
 pub(super) struct Equipment {
     pub(super) router: Option<Miniupnpd>,

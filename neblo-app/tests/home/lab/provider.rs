@@ -1,4 +1,4 @@
-//! What providers and the owners of routers do to a home's IPv4.
+//! Changes a home's IPv4, as providers and the owners of routers do.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

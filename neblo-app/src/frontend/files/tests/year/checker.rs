@@ -108,7 +108,7 @@ fn check_first_row(name: &str, choices: Choices, facts: &[(u64, Fact)], tally: &
     }
 }
 
-/// What the facts so far say of one album.
+/// The state of one album, by the facts so far.
 #[derive(Default)]
 struct Album<'a> {
     choices: Choices,

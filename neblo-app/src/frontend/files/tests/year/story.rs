@@ -41,7 +41,7 @@ enum Way {
     Later,
 }
 
-/// What the users remember of an album.
+/// An album, as its users remember it.
 #[derive(Debug, Default)]
 struct Album {
     publisher: usize,

@@ -15,7 +15,7 @@ const CIRCLE: [u8; 32] = [0; 32];
 /// A member that dies so many milliseconds after a call has begun.
 pub(super) type Victim = Option<(u32, u64)>;
 
-/// What an author keeps of a note between her calls.
+/// A note, as its author keeps it between her calls.
 pub(super) struct Draft {
     is_for_batch: bool,
     secret: [u8; 32],

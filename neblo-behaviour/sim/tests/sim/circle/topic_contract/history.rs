@@ -1,4 +1,4 @@
-//! What the programs of a circle have done and seen. Times are true seconds since 1970.
+//! Records the calls and sightings of a circle's programs. Times are true seconds since 1970.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -24,9 +24,9 @@ pub(super) fn allows_weak_anonymity(member: u32) -> bool {
 #[derive(Default)]
 struct Computer {
     disk: BTreeMap<String, Vec<u8>>,
-    /// What its readers can get. `true` stands for a withdrawal.
+    /// The entries that its readers can get. `true` stands for a withdrawal.
     entries: BTreeMap<Id, bool>,
-    /// What it has offered since the world last looked.
+    /// The entries that it has offered since the world last looked.
     news: Vec<(Id, bool)>,
 }
 

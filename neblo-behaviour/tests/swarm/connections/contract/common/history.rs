@@ -72,7 +72,7 @@ pub(crate) struct Accident {
     pub(crate) time: Range<Duration>,
 }
 
-/// What holds for a whole history.
+/// The conditions of a whole history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) members: usize,
