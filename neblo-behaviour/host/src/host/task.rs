@@ -61,7 +61,7 @@ pub(super) enum Request {
 
 /// The reason why the swarm has woken the task.
 enum Wake {
-    Event(SwarmEvent<BehaviourEvent>),
+    Event(Box<SwarmEvent<BehaviourEvent>>),
     /// The frames that wait for a peer have become more or fewer.
     Backlog,
     /// The machine has slept, or the state of a watched connection has changed.
@@ -115,7 +115,7 @@ pub(super) async fn run_swarm(
                 Wake::Event(event) => {
                     let concerns_reach = reach.on_swarm_event(swarm, &event);
                     let has_changed = is_change(&event, concerns_reach);
-                    record_event(&shared, event);
+                    record_event(&shared, *event);
                     if !concerns_reach && !has_changed {
                         continue;
                     }
@@ -193,7 +193,7 @@ fn poll_swarm(
     sleeps: u64,
 ) -> Poll<Wake> {
     if let Poll::Ready(event) = swarm.poll_event(cx) {
-        return Poll::Ready(Wake::Event(event));
+        return Poll::Ready(Wake::Event(Box::new(event)));
     }
     let neblo = &swarm.behaviour().neblo;
     if neblo.count_sleeps() != sleeps || reach.has_watched_change(neblo) {

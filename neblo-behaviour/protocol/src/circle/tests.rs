@@ -173,6 +173,7 @@ fn false_nodes_push_no_friend_out_of_the_roster_or_its_memory() {
     assert!(roster.describe(&[]).nodes.len() <= 1_024);
     let restarted = Roster::new(&keys, 0, &Circle::new(found(), roster.write_memory()));
     assert!((1..12).all(|friend| restarted.people().admits(friend)));
+    assert!(!restarted.people().admits(1_500));
     assert_eq!(restarted.describe(&[]).nodes.len(), 11 + 3);
 }
 
