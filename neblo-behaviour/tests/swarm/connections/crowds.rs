@@ -54,9 +54,11 @@ fn four_members_hold_200_connections_also_after_a_relay_restarts() {
         let mut listener = members[0].handle().listen("echo").await.unwrap();
         let dials = (0..200).map(|caller| members[1 + caller % 2].handle().dial(listener.address()));
         let callers: Vec<_> = join_all(dials).await.into_iter().map(Result::unwrap).collect();
-        members[3].restart().await;
         tokio::spawn(async move { while listener.accept_stream().await.is_ok() {} });
         let ask = async |caller: &Connection| read_all(&mut caller.open_stream().await.unwrap()).await.unwrap();
+        // This confirms each connection. The contract lets a new one end if its path breaks before that.
+        join_all(callers.iter().map(ask)).await;
+        members[3].restart().await;
         net.clock().timeout(60 * SECOND, join_all(callers.iter().map(ask))).await.unwrap();
     });
 }
