@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use tokio::sync::Notify;
 
-use crate::address::OverlayAddr;
+use crate::address::{AddrRange, OverlayAddr};
 use crate::budget::MemoryBudget;
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Failure, Passage, PublicationId, Refusal, ShelfRow, Token};
+use crate::protocol::interface::{Failure, Ownership, Passage, PublicationId, Refusal, ShelfRow, Token};
 use crate::swarm::callbacks::Arrival;
 use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
@@ -92,6 +92,8 @@ pub(crate) struct Shared {
     pub(crate) clock_ahead: AtomicI64,
     /// Whether the program has a handler for migrations.
     pub(crate) migrates_data: AtomicBool,
+    /// The places whose data a running migration sends away, by its number. There is at most one for each range handler.
+    pub(crate) migrating: Mutex<BTreeMap<u64, AddrRange>>,
     pub(super) offers: Mutex<Offers>,
     /// Wakes the behaviour.
     pub(crate) waker: AtomicWaker,
@@ -130,6 +132,7 @@ impl Shared {
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
             migrates_data: AtomicBool::new(false),
+            migrating: Mutex::default(),
             offers: Offers::new(config.clock.clone()).into(),
             waker: AtomicWaker::new(),
             notes: Mutex::new(Some(Notes::default())),
@@ -141,6 +144,14 @@ impl Shared {
     /// Returns the node's time.
     pub(crate) fn now(&self) -> Time {
         Time(u64::try_from(self.clock.elapsed(self.start).as_micros()).unwrap_or(u64::MAX))
+    }
+
+    /// Corrects the ring's verdict on a place that has come back to this node. An earlier migration may still be sending its data.
+    pub(crate) fn correct_ownership(&self, place: OverlayAddr, ownership: Ownership) -> Ownership {
+        if ownership == Ownership::Yes && self.migrating.lock().values().any(|range| range.contains(place)) {
+            return Ownership::Changing;
+        }
+        ownership
     }
 
     /// Returns a number that was not used before.

@@ -125,9 +125,10 @@ impl Behaviour {
     /// Returns the response to a request for data, or "not yet" if a move of that data may have made it wrong.
     fn check_owner_response(&self, arrival: Arrival, payload: Option<Vec<u8>>) -> Result<Vec<u8>, Failure> {
         let ring = self.node.ring();
+        let ownership = self.shared.correct_ownership(arrival.place, ring.ownership(arrival.place));
         match payload {
             Some(payload) if ring.range().is_some_and(|(range, _)| range.contains(arrival.place)) => Ok(payload),
-            None if arrival.was_owned && ring.ownership(arrival.place) == Ownership::Yes => Err(Failure::Refused),
+            None if arrival.was_owned && ownership == Ownership::Yes => Err(Failure::Refused),
             _ => Err(Failure::NotYet),
         }
     }

@@ -150,7 +150,8 @@ impl Callbacks {
             }
             Event::Asked { ask, port, to, copy, payload, from } => {
                 let place = placement(to, copy);
-                let arrival = Arrival { place, was_owned: ring.ownership(place) == Ownership::Yes };
+                let ownership = self.shared.correct_ownership(place, ring.ownership(place));
+                let arrival = Arrival { place, was_owned: ownership == Ownership::Yes };
                 let responder = Responder::new(ask, arrival, self.shared.clone());
                 let job = Job::Request(Ask { port, to, copy, payload }, responder);
                 self.queue(Slot::Port(port, HandlerKind::RequestReceiver), from, job);

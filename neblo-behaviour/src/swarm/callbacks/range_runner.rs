@@ -101,6 +101,26 @@ impl RangeRunner {
     }
 }
 
+/// Marks the places of a migration until it is dropped.
+struct RunningMigration<'a> {
+    shared: &'a Shared,
+    number: u64,
+}
+
+impl<'a> RunningMigration<'a> {
+    fn record(shared: &'a Shared, places: AddrRange) -> Self {
+        let number = shared.next_number();
+        shared.migrating.lock().insert(number, places);
+        Self { shared, number }
+    }
+}
+
+impl Drop for RunningMigration<'_> {
+    fn drop(&mut self) {
+        self.shared.migrating.lock().remove(&self.number);
+    }
+}
+
 struct Calls<F> {
     handler: F,
     shared: Arc<Shared>,
@@ -240,6 +260,7 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
                 None => AddrRange::full(OverlayAddr::default()),
             };
             let migration = Migration { range: originals(others, copy), epoch, role: Role::of_copy(copy) };
+            let _running = RunningMigration::record(&self.shared, others);
             let sent = self.call(RangeChange::Migration(migration)).await;
             result = result.and(sent);
         }

@@ -54,7 +54,7 @@ impl Handle {
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn owns(&self, address: OverlayAddr) -> Result<Ownership, Failure> {
         match self.run_briefly(|token| Command::Owns { token, address }).await? {
-            Answer::Owns(ownership) => Ok(ownership),
+            Answer::Owns(ownership) => Ok(self.shared.correct_ownership(address, ownership)),
             _ => Err(Failure::Closed),
         }
     }

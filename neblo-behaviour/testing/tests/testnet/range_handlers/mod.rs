@@ -88,6 +88,34 @@ fn the_overlays_store_denies_and_loses_no_value_while_nodes_join_and_leave() {
 }
 
 #[test]
+fn an_address_that_comes_back_during_its_migration_is_not_denied() {
+    run(async |net| {
+        let first = start_unjoined(&net).await;
+        let (release, released) = tokio::sync::watch::channel(false);
+        let on_range = async move |change| {
+            if matches!(change, RangeChange::Migration(_)) {
+                released.clone().wait_for(|is_released| *is_released).await.unwrap();
+            }
+            Ok::<_, Failure>(())
+        };
+        tokio::spawn(first.handle().handle_ranges(on_range).await.unwrap());
+        let deny = |_: &Handle, _: neblo_behaviour::Ask, responder: Responder| responder.respond_as_owner(None);
+        first.handle().set_request_receiver(GET, deny).await.unwrap();
+        subscribe(&first, None).await;
+        let second = start_unjoined(&net).await;
+        subscribe(&second, Some(&first)).await;
+        let moved = second.handle().address().await.unwrap().unwrap();
+        net.advance(5 * SECOND).await;
+        second.kill();
+        net.advance(2 * MINUTE).await;
+
+        assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::NotYet));
+        release.send_replace(true);
+        assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::Refused));
+    });
+}
+
+#[test]
 fn leave_fails_if_the_new_owner_does_not_take_the_values() {
     run(async |net| {
         let first = start_with_store(&net, None).await;
