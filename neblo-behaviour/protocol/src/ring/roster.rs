@@ -373,7 +373,10 @@ impl<P: Peer> Ring<P> {
     pub(super) fn remove_from_roster(&mut self, ctx: &mut RingCtx<'_, P>, peer: P, departure: Departure) {
         let (Some(mut roster), Some(me)) = (self.roster.clone(), self.me.clone()) else { return };
         let mut members = roster.members.clone().into_inner();
-        let Some(place) = members.iter().position(|member| member.contact.peer == peer) else { return };
+        let Some(place) = members.iter().position(|member| member.contact.peer == peer) else {
+            // The founder has noticed it first. Its roster ends no handover, because a member that leaves may still send data.
+            return self.end_handovers_with(ctx, peer);
+        };
         let mine = members.iter().position(|member| member.is(&me)).unwrap_or(0);
         let lost = members.remove(place);
         if self.is_joining() {

@@ -372,6 +372,40 @@ fn a_fellow_member_cannot_send_a_roster_in_the_founders_name() {
     }
 }
 
+#[test]
+fn a_handover_ends_with_a_peer_that_the_founder_has_removed_first() {
+    let create_roster = |version, others: &[Principal<u32>]| {
+        let members = List::chop([&[principal(2, 200), principal(1, 100)], others].concat());
+        Roster { term: 1, version, members, open: false, owner: None, epoch: None }
+    };
+    let leaving = RingMessage::Nudge(Nudge { leaving: true });
+    for departure in [RingInput::Dead(3), RingInput::Received(3, leaving)] {
+        let mut ring = Ring::default();
+        act(&mut ring, RingInput::CreateRing { me: principal(1, 100) });
+        ring.roster = Some(create_roster(1, &[]));
+        // Peer 3 gets the range up to 50, and peer 4 that up to 70. Then peer 4 inherits from peer 3.
+        let (third, fourth) = (principal(3, 50), principal(4, 70));
+        let rosters = [
+            create_roster(2, std::slice::from_ref(&third)),
+            create_roster(3, &[third.clone(), fourth.clone()]),
+            create_roster(4, std::slice::from_ref(&fourth)),
+        ];
+        for roster in rosters {
+            let out = act(&mut ring, RingInput::Received(2, RingMessage::Roster(roster)));
+            for (to, message) in out.sent {
+                if let RingMessage::Give(Give { incarnation, epoch, .. }) = message {
+                    let accepted = RingMessage::Accepted(HandoverStep { incarnation, epoch });
+                    act(&mut ring, RingInput::Received(to, accepted));
+                }
+            }
+        }
+        let fingers = Fingers::new(0.1);
+        assert_eq!(ring.route(OverlayAddr(40), &fingers), Hop::Next(third.contact));
+        act(&mut ring, departure);
+        assert_eq!(ring.route(OverlayAddr(40), &fingers), Hop::Next(fourth.contact));
+    }
+}
+
 proptest::proptest! {
     /// Arbitrary frames cause no panic, and every list keeps its limit.
     #[test]
