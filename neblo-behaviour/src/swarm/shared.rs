@@ -92,7 +92,7 @@ pub(crate) struct Shared {
     pub(crate) clock_ahead: AtomicI64,
     /// Whether the program has a handler for migrations.
     pub(crate) migrates_data: AtomicBool,
-    /// The places whose data a running migration sends away, by its number. There is at most one for each range handler.
+    /// The places whose data a running migration sends away, by its number. There is at most one for each handler of migrations.
     pub(crate) migrating: Mutex<BTreeMap<u64, AddrRange>>,
     pub(super) offers: Mutex<Offers>,
     /// Wakes the behaviour.

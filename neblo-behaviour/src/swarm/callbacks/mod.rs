@@ -14,6 +14,7 @@ mod handlers;
 mod jobs;
 mod range_runner;
 mod range_tasks;
+mod running_migration;
 mod slot;
 mod threads;
 
@@ -37,6 +38,7 @@ pub use self::jobs::{Ask, Delivery, Responder, Transit};
 pub use self::range_runner::RangeChange;
 pub(crate) use self::range_runner::{LEFTOVER_CHECK_WITHIN, RangeRunner};
 pub(crate) use self::range_tasks::{LeftoverChecks, Position, RangeTask, RangeTasks};
+pub(crate) use self::running_migration::RunningMigration;
 pub(crate) use self::slot::Slot;
 use self::threads::{Closure, Worker};
 

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::jobs::PendingRange;
 use super::range_tasks::{MAX_JOBS, Position, RangeJob, RangeTask};
+use super::running_migration::RunningMigration;
 use crate::address::{AddrRange, OverlayAddr};
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{MAX_COPIES, Migration, RangeWork, Regeneration, Role, originals};
@@ -98,26 +99,6 @@ impl RangeRunner {
         let dispatching = calls.dispatch(&mut self.jobs, triggers, regenerations);
         let working = future::join(calls.keep_migrating(trigger_queue), calls.keep_regenerating(regeneration_queue));
         future::select(pin!(dispatching), pin!(working)).await;
-    }
-}
-
-/// Marks the places of a migration until it is dropped.
-struct RunningMigration<'a> {
-    shared: &'a Shared,
-    number: u64,
-}
-
-impl<'a> RunningMigration<'a> {
-    fn record(shared: &'a Shared, places: AddrRange) -> Self {
-        let number = shared.next_number();
-        shared.migrating.lock().insert(number, places);
-        Self { shared, number }
-    }
-}
-
-impl Drop for RunningMigration<'_> {
-    fn drop(&mut self) {
-        self.shared.migrating.lock().remove(&self.number);
     }
 }
 
@@ -260,7 +241,7 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
                 None => AddrRange::full(OverlayAddr::default()),
             };
             let migration = Migration { range: originals(others, copy), epoch, role: Role::of_copy(copy) };
-            let _running = RunningMigration::record(&self.shared, others);
+            let _running = RunningMigration::record(&self.shared, &migration);
             let sent = self.call(RangeChange::Migration(migration)).await;
             result = result.and(sent);
         }

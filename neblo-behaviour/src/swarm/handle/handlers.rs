@@ -10,7 +10,7 @@ use crate::protocol::interface::{Failure, HandlerKind, RangeWork};
 use crate::protocol::node::check_port;
 use crate::swarm::callbacks::{
     Forwarder, Job, MessageReceiver, MigrationHandler, PendingRange, RangeChange, RangeRunner, Reader,
-    RegenerationHandler, RequestReceiver, Slot,
+    RegenerationHandler, RequestReceiver, RunningMigration, Slot,
 };
 
 /// # Advanced: handlers
@@ -180,6 +180,7 @@ impl Handle {
     pub async fn set_migration_handler(&self, mut handler: impl MigrationHandler) -> Result<(), Failure> {
         self.set_closure(Slot::Migration, move |handle, job| {
             if let Job::Range(RangeWork::Migration(migration), _) = job {
+                let _running = RunningMigration::record(&handle.shared, &migration);
                 handler.migrate(handle, migration);
             }
         })

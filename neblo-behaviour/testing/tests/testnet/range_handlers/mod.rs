@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::executor::block_on;
 use futures::future::join_all;
-use neblo_behaviour::{AddrRange, Migration, OverlayAddr, RangeChange, Responder, Role};
+use neblo_behaviour::{AddrRange, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
 use parking_lot::Mutex;
 
 use self::overlay::{GET, PUT, store_values};
@@ -87,6 +87,18 @@ fn the_overlays_store_denies_and_loses_no_value_while_nodes_join_and_leave() {
     });
 }
 
+/// Lets a node give a range to a second one, which dies. Returns an address in that range, once the first has it back.
+async fn take_range_back(net: &Testnet, first: &Node) -> OverlayAddr {
+    subscribe(first, None).await;
+    let second = start_unjoined(net).await;
+    subscribe(&second, Some(first)).await;
+    let moved = second.handle().address().await.unwrap().unwrap();
+    net.advance(SECOND).await;
+    second.kill();
+    net.wait_until(async || first.handle().status().await.unwrap().range.is_some_and(|own| own.contains(moved))).await;
+    moved
+}
+
 #[test]
 fn an_address_that_comes_back_during_its_migration_is_not_denied() {
     run(async |net| {
@@ -101,17 +113,27 @@ fn an_address_that_comes_back_during_its_migration_is_not_denied() {
         tokio::spawn(first.handle().handle_ranges(on_range).await.unwrap());
         let deny = |_: &Handle, _: neblo_behaviour::Ask, responder: Responder| responder.respond_as_owner(None);
         first.handle().set_request_receiver(GET, deny).await.unwrap();
-        subscribe(&first, None).await;
-        let second = start_unjoined(&net).await;
-        subscribe(&second, Some(&first)).await;
-        let moved = second.handle().address().await.unwrap().unwrap();
-        net.advance(5 * SECOND).await;
-        second.kill();
+        let moved = take_range_back(&net, &first).await;
         net.advance(2 * MINUTE).await;
 
         assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::NotYet));
         release.send_replace(true);
         assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::Refused));
+    });
+}
+
+#[test]
+fn an_address_that_comes_back_is_changing_until_the_closure_returns() {
+    run(async |net| {
+        let first = start_unjoined(&net).await;
+        let clock = first.handle().clock().clone();
+        let end = clock.now() + 15 * SECOND;
+        let migrate = move |neblo: &Handle, _: Migration| block_on(neblo.clock().sleep_until(end));
+        first.handle().set_migration_handler(migrate).await.unwrap();
+        let moved = take_range_back(&net, &first).await;
+
+        net.wait_until(async || first.handle().owns(moved).await == Ok(Ownership::Yes)).await;
+        assert!(clock.now() >= end);
     });
 }
 
