@@ -4,8 +4,8 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::stream::{once, pending, select_all};
+use futures::{FutureExt, StreamExt};
 use neblo_behaviour::net::{Connection, ListenOptions, Listener, ListenerEvent, Stream};
 use neblo_behaviour::{Failure, Handle};
 use tokio::sync::watch;
@@ -138,11 +138,17 @@ impl Program {
     pub(crate) async fn close(&self, id: &str) -> Result<(), ProgramProblem> {
         self.wait_with(id, |entry| async move {
             let (connection, uploads) = expect_connection(entry)?;
-            let is_complete = uploads.wait_until_finished(self.environment.handle.clock()).await;
+            if !uploads.wait_until_finished(self.environment.handle.clock()).await {
+                // The stall has used up the time of this call. After one poll, the connection closes without it.
+                let _is_closing = connection.close().now_or_never();
+                return Err(ProgramProblem::new(Reason::Aborted, "a stream stalled before all its bytes were sent"));
+            }
+            let has_lost_bytes = uploads.has_lost_bytes();
             connection.close().await.map_err(|error| ProgramProblem::new(Reason::Aborted, error))?;
-            is_complete.then_some(()).ok_or_else(|| {
-                ProgramProblem::new(Reason::Aborted, "a stream ended or stalled before all its bytes were sent")
-            })
+            if has_lost_bytes {
+                return Err(ProgramProblem::new(Reason::Aborted, "a stream ended before all its bytes were sent"));
+            }
+            Ok(())
         })
         .await
     }

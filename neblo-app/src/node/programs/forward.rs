@@ -34,7 +34,7 @@ struct UploadState {
 }
 
 impl Uploads {
-    /// Waits for as long as bytes move. Returns whether the connection has got all.
+    /// Waits for as long as bytes move. Returns whether all uploads have ended.
     pub(super) async fn wait_until_finished(&self, clock: &Clock) -> bool {
         let mut state = self.0.subscribe();
         while state.borrow_and_update().unfinished > 0 {
@@ -42,7 +42,11 @@ impl Uploads {
                 return false;
             }
         }
-        !state.borrow().has_lost_bytes
+        true
+    }
+
+    pub(super) fn has_lost_bytes(&self) -> bool {
+        self.0.borrow().has_lost_bytes
     }
 }
 

@@ -137,16 +137,21 @@ async fn start_circle<'a>(net: &'a Testnet, dir: &Path, rng: &mut StdRng) -> Vec
     members
 }
 
-async fn record_history(net: &Testnet) -> History {
-    let dir = tempfile::tempdir().unwrap();
-    let rng = &mut StdRng::seed_from_u64(net.seed());
-    let mut members = start_circle(net, dir.path(), rng).await;
+/// Keeps virtual time from jumping over bytes that wait in a socket.
+fn start_ticking(net: &Testnet) {
     let clock = net.clock().clone();
     tasks::spawn(async move {
         loop {
             clock.sleep(SOCKET_DELAY).await;
         }
     });
+}
+
+async fn record_history(net: &Testnet) -> History {
+    let dir = tempfile::tempdir().unwrap();
+    let rng = &mut StdRng::seed_from_u64(net.seed());
+    let mut members = start_circle(net, dir.path(), rng).await;
+    start_ticking(net);
     let mut listener = members[0].serve_api().await.listen("service").await.unwrap();
     listener.ready().await.unwrap();
     let caller = members[1].serve_api().await;
@@ -186,6 +191,27 @@ fn check_seeds(seeds: Range<u64>) {
 #[test]
 fn a_few_seeds_keep_the_contract_through_the_node() {
     check_seeds(1..1 + USUAL_SEEDS as u64);
+}
+
+#[test]
+fn closing_with_bytes_in_the_socket_fails_within_30_s_of_a_crash() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let mut members = start_circle(&net, dir.path(), &mut StdRng::seed_from_u64(net.seed())).await;
+        start_ticking(&net);
+        let listener = members[0].serve_api().await.listen("service").await.unwrap();
+        listener.ready().await.unwrap();
+        let connection = members[1].serve_api().await.dial(listener.address()).await.unwrap();
+        let mut stream = connection.open_stream().await.unwrap();
+        drop(listener);
+        members[0].kill();
+        let bytes = vec![0; 4 << 20];
+        let writing = tokio::io::AsyncWriteExt::write_all(&mut stream, &bytes);
+        assert!(net.clock().timeout(Duration::from_secs(60), writing).await.is_err());
+
+        let closed = net.clock().timeout(Duration::from_secs(31), connection.close()).await.expect("it ends in time");
+        assert_eq!(io::Error::from(closed.unwrap_err()).kind(), io::ErrorKind::ConnectionAborted);
+    });
 }
 
 #[test]
