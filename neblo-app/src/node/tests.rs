@@ -7,9 +7,9 @@ use std::path::Path;
 use neblo_testing::Testnet;
 
 use crate::{
-    config::{Config, Settings},
+    config::{Config, Overrides, Settings},
     frontend::api,
-    node::{DataDir, Node},
+    node::{DataDir, Node, membership::found_circle},
     tasks,
 };
 
@@ -23,6 +23,13 @@ pub(super) async fn start_node_with(net: &Testnet, dir: &Path, config: Config) -
     let node = start_whole_node(net, dir, config).await;
     node.tasks.iter().for_each(tokio::task::AbortHandle::abort);
     node
+}
+
+/// The same for the founder of a circle.
+pub(super) async fn start_founder(net: &Testnet, dir: &Path) -> Node {
+    let data_dir = dir.join("data");
+    found_circle(&data_dir, "club").unwrap();
+    start_node_with(net, dir, Config::load(&data_dir, Overrides::default()).unwrap()).await
 }
 
 /// Starts a node with all its tasks. It has not joined a ring yet.

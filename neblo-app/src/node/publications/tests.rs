@@ -14,7 +14,7 @@ use crate::{
     node::{
         Node,
         mount::DriveLocation,
-        tests::{node, start_node},
+        tests::{node, start_founder, start_node},
     },
     storage::{
         content::{Extras, hash_file},
@@ -81,6 +81,26 @@ fn a_failed_renewal_is_retried_at_the_next_check() {
         node.net.host().kill();
         node.service.publications.check(old.row).await;
         assert_eq!(node.service.publications.node.store().publication(old.row).unwrap(), Some(old));
+    });
+}
+
+#[test]
+fn a_renewal_saves_what_withdraws_its_row_after_a_crash() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_founder(&net, dir.path()).await;
+        let publications = &node.service.publications;
+        let store = publications.node.store();
+        let today = publications.node.today();
+        let old = Publication { expiry_day: today + 7, ..publication(&node, dir.path(), "a.txt") };
+        let row = store.put_publication(&old, &[]).unwrap();
+        publications.check(row).await;
+
+        let record = publications.executor.take_turn(|turn| turn.read(row)).unwrap().unwrap();
+        let (new_key, _) = record.new_key.unwrap();
+        assert!(store.withdrawals(today).unwrap().iter().any(|withdrawal| withdrawal.secret_key == new_key));
+        // This run offers the row, so only a later run withdraws it.
+        assert!(publications.executor.take_turn(|turn| turn.list_withdrawals(today)).unwrap().is_empty());
     });
 }
 

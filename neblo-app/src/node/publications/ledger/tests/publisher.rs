@@ -84,6 +84,8 @@ pub(super) struct Publisher {
     pub(super) saved: Version,
     pub(super) source: Source,
     pub(super) can_announce: bool,
+    /// The keys that the executor has saved as withdrawals, before it announced rows under them.
+    reserved_keys: BTreeSet<Key>,
     jobs: Vec<Job>,
     /// The rows that this run offers, each with whether it is the notice of a change.
     pub(super) offers: BTreeMap<Key, bool>,
@@ -115,6 +117,7 @@ impl Publisher {
             saved: version,
             source: Source::Whole,
             can_announce: true,
+            reserved_keys: BTreeSet::new(),
             jobs: Vec::new(),
             offers: BTreeMap::new(),
             revocations: Vec::new(),
@@ -185,7 +188,11 @@ impl Publisher {
                 self.note(Fact::AnnouncementFailed { claims_row: self.record.row.is_some() });
             }
             Action::Announce(publication, _) => {
-                self.offers.insert(publication.secret_key, publication.state != PublicationState::Published);
+                let is_notice = publication.state != PublicationState::Published;
+                if !is_notice && publication.secret_key != self.saved.publication.secret_key {
+                    self.reserved_keys.insert(publication.secret_key);
+                }
+                self.offers.insert(publication.secret_key, is_notice);
                 self.list_offers();
             }
             Action::DropOffers { except } => {
@@ -209,6 +216,12 @@ impl Publisher {
                 self.note(Fact::Shown(if is_notice { News::Edit } else { News::Row }));
             }
         }
+    }
+
+    /// Withdraws the rows under new keys that a restart has kept from becoming the publication's own.
+    fn withdraw_abandoned_rows(&mut self) {
+        self.reserved_keys.remove(&self.saved.publication.secret_key);
+        self.listed.retain(|key, _| self.offers.contains_key(key) || !self.reserved_keys.contains(key));
     }
 
     fn revoke(&mut self, rows: Vec<RevocationRow>, is_at_once: bool) {
@@ -313,6 +326,7 @@ impl Publisher {
     /// Runs a round and its jobs. Returns whether there were any, so that another round must follow.
     fn run_round(&mut self) -> bool {
         self.update_copies();
+        self.withdraw_abandoned_rows();
         if self.record.new_key.is_some_and(|(key, _)| self.listed.contains_key(&key)) {
             self.apply(Event::NewKeyListed);
         }
