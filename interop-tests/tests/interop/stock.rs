@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, SwarmBuilder, identify, noise, ping, tcp, yamux};
+use neblo_behaviour::swarm::SwarmConfig;
 use neblo_behaviour::{Config, Handle};
 use serde_json::Value;
 use tokio::process::Command;
@@ -23,17 +24,20 @@ struct Behaviour {
 async fn node() -> (Handle, Multiaddr, String) {
     let config = Config::default().with_network("interop");
     let network = config.network_hash();
+    let swarm_config = SwarmConfig::default().with_closing_connections(true);
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
         .unwrap()
         .with_behaviour(|key| Behaviour {
-            neblo: neblo_behaviour::Behaviour::new(key, config),
+            neblo: neblo_behaviour::Behaviour::with_swarm_config(key, config, swarm_config),
             identify: identify::Behaviour::new(identify::Config::new("/neblo/1".into(), key.public())),
             ping: ping::Behaviour::default(),
         })
         .unwrap()
         .with_swarm_config(|config| {
+            // No idle timeout may pass for a disconnection.
+            let config = config.with_idle_connection_timeout(2 * PATIENCE);
             config.with_substream_upgrade_protocol_override(libp2p::core::upgrade::Version::V1Lazy)
         })
         .build();
