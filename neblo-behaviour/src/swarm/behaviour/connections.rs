@@ -289,7 +289,7 @@ impl Behaviour {
         }
     }
 
-    /// Schedules the move of frames from a relayed connection to a direct one, if there is one.
+    /// Schedules the move of frames to a better connection, if there is one.
     pub(super) fn schedule_move(&mut self, peer: PeerId) {
         let now = self.timers.now();
         if let Some(state) = self.peers.get_mut(&peer).filter(|state| state.has_better_connection()) {
@@ -298,8 +298,8 @@ impl Behaviour {
         }
     }
 
-    /// Moves frames from a relayed connection to a direct one. The relayed one still delivers those that it has taken.
-    pub(super) fn move_to_direct(&mut self, peer: PeerId) {
+    /// Moves frames to a better connection, such as a direct one. The former one still delivers those that it has taken.
+    pub(super) fn move_to_better_connection(&mut self, peer: PeerId) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
         state.move_pending_since = None;
         if state.has_better_connection() {

@@ -42,7 +42,7 @@ impl Behaviour {
         let Some(state) = self.peers.get(&peer) else { return };
         let is_idle = state.link.lanes.are_empty() && now.since(state.sent) >= MOVE_AFTER_PAUSE;
         if state.move_pending_since.is_some_and(|since| is_idle || now.since(since) >= MOVE_WITHIN) {
-            self.move_to_direct(peer);
+            self.move_to_better_connection(peer);
         }
     }
 

@@ -159,6 +159,7 @@ impl Behaviour {
         let start = state.link.accept(now, hello);
         connection.readers.retain(|(former, _)| former.lane != reader.lane);
         connection.readers.push((reader, start));
+        state.peer_frame_connection = Some(id);
         if state.link.is_unnumbered() && is_first_lane {
             self.inputs.push_back(Input::Connected(peer));
         } else if is_new_link {

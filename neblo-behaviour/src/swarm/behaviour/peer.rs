@@ -51,12 +51,14 @@ pub(super) struct Connection {
     pub(super) is_spared: bool,
     /// Whether it is a circuit whose relay has limits, or may have. It carries no streams either.
     pub(super) is_limited: bool,
+    /// Whether it is the one to give up of two direct connections whose dials have crossed.
+    pub(super) is_redundant: bool,
     /// Whether NEBLO has dialled it, and no other behaviour has wanted it.
     pub(super) is_own: bool,
     /// The peer's address without its id, if this swarm has dialled it.
     pub(super) dialled_address: Option<Multiaddr>,
     pub(super) opened_at: Time,
-    /// Since when NEBLO keeps this circuit alive no more.
+    /// Since when NEBLO keeps it alive no more.
     pub(super) released_at: Option<Time>,
     /// Whether its transport notices by itself when it is dead.
     pub(super) has_keep_alive: bool,
@@ -103,9 +105,9 @@ impl Connection {
         self.order(Job::EndLink);
     }
 
-    /// Ranks it, the best first: direct, relayed, and relayed without streams.
-    fn rank_way(&self) -> (bool, bool) {
-        (self.is_circuit, !self.carries_streams())
+    /// Ranks it, the best first: direct, redundant, relayed, and relayed without streams.
+    fn rank_way(&self) -> (bool, bool, bool) {
+        (self.is_circuit, !self.carries_streams(), self.is_redundant)
     }
 }
 
@@ -157,6 +159,8 @@ pub(in crate::swarm) struct PeerState {
     pub(super) unanswered_hellos: u8,
     /// The connection that carries our frames.
     pub(super) frame_connection: Option<ConnectionId>,
+    /// The connection on which the peer has last opened a lane.
+    pub(super) peer_frame_connection: Option<ConnectionId>,
     /// The node wants to keep the connection.
     pub(super) held: bool,
     /// The node has asked for this link, and must hear if it does not begin.
@@ -169,7 +173,7 @@ pub(in crate::swarm) struct PeerState {
     pub(super) waiting: Vec<(Time, StreamRequest)>,
     /// When we last sent a frame.
     pub(super) sent: Time,
-    /// Since when a direct connection could replace the relayed one that carries frames.
+    /// Since when a better connection could replace the one that carries frames.
     pub(super) move_pending_since: Option<Time>,
     /// Until then, streams wait for a direct connection rather than take a relayed one.
     pub(super) direct_by: Time,
@@ -193,6 +197,7 @@ impl PeerState {
             kind: PeerKind::Unknown,
             unanswered_hellos: 0,
             frame_connection: None,
+            peer_frame_connection: None,
             held,
             is_requested: held,
             dial: None,
@@ -317,7 +322,7 @@ impl PeerState {
         self.frame_connection == Some(id) || self.mailbox(id).is_some_and(|mailbox| mailbox.has_streams())
     }
 
-    /// True if frames take a relayed connection although a better one is open.
+    /// True if frames take a relayed or redundant connection although a better one is open.
     pub(super) fn has_better_connection(&self) -> bool {
         let Some(current) = self.frame_connection.and_then(|id| self.connections.get(&id)) else { return false };
         let is_better = |other: &Connection| other.probe.is_none() && other.rank_way() < current.rank_way();

@@ -254,7 +254,7 @@ impl Behaviour {
             return;
         }
         if is_replaced(state, id) {
-            self.release_circuit(peer, id, now);
+            self.release_connection(peer, id, now);
         } else if is_young || state.has_direct_connection() {
             self.guest.circuits.has_deadline |= is_young || !state.has_streams();
         } else if circuit.is_limited && (circuit.is_own || state.kind == PeerKind::Neblo) {
@@ -266,7 +266,7 @@ impl Behaviour {
     fn give_up_circuit(&mut self, peer: PeerId, id: ConnectionId, now: Time) {
         if self.peers.get(&peer).is_some_and(PeerState::can_carry_streams) {
             // Another relay has no limits.
-            return self.release_circuit(peer, id, now);
+            return self.release_connection(peer, id, now);
         }
         let is_kept = self.node.must_reach(peer);
         if !is_kept || self.find_obstacle(&peer).is_none() {
@@ -274,17 +274,8 @@ impl Behaviour {
         }
         if !is_kept {
             tracing::debug!(%peer, "no direct connection has followed a circuit with limits");
-            self.release_circuit(peer, id, now);
+            self.release_connection(peer, id, now);
             self.end_link(peer, LinkEnd::NoRoom);
         }
-    }
-
-    fn release_circuit(&mut self, peer: PeerId, id: ConnectionId, now: Time) {
-        let Some(state) = self.peers.get_mut(&peer) else { return };
-        if let Some(circuit) = state.connections.get_mut(&id) {
-            circuit.released_at = Some(now);
-        }
-        state.update_keep_alive();
-        self.close_own_soon(peer);
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | waits before it dials a peer again that has refused it | `back_offs` |
 //! | leaves room under a limit on connections | `room` |
+//! | keeps one connection of two there | `crossed_dials` |
 //! | spares relays that have limits | `circuits` |
 //! | closes what it has dialled and no longer wants | `own_connections` |
 //! | owns no range while nobody can dial it | `mode` |
@@ -15,6 +16,7 @@
 mod back_offs;
 mod bans;
 mod circuits;
+mod crossed_dials;
 mod mode;
 mod own_connections;
 mod room;

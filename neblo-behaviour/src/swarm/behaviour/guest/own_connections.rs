@@ -7,13 +7,14 @@
 use std::time::Duration;
 
 use libp2p_identity::PeerId;
+use libp2p_swarm::ConnectionId;
 
 use crate::protocol::context::Time;
 use crate::protocol::interface::Command;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::{Connection, PeerState};
 
-/// Time from the release of a circuit, or from a parting on a new connection, until its close. Its last frames arrive meanwhile.
+/// Time from the release of a connection, or from a parting on a new connection, until its close. Its last frames arrive meanwhile.
 const CLOSE_AFTER: Duration = Duration::from_millis(1_500);
 /// The same for an older connection, which other behaviours may have begun to use. By default, a swarm has closed an idle one by then.
 const CLOSE_OLD_AFTER: Duration = Duration::from_secs(12);
@@ -44,6 +45,16 @@ impl Behaviour {
         for connection in self.peers.get_mut(&peer).into_iter().flat_map(|state| state.connections.values_mut()) {
             connection.is_own = false;
         }
+    }
+
+    /// Keeps a connection alive no more, and closes it soon if it is NEBLO's own.
+    pub(super) fn release_connection(&mut self, peer: PeerId, id: ConnectionId, now: Time) {
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        if let Some(connection) = state.connections.get_mut(&id) {
+            connection.released_at = Some(now);
+        }
+        state.update_keep_alive();
+        self.close_own_soon(peer);
     }
 
     /// Watches a peer until its own connections are closed.

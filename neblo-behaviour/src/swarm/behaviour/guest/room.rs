@@ -117,6 +117,7 @@ impl Behaviour {
             self.push_command(Command::RecordMaxPeers { max_peers });
         }
         self.shed_surplus(now);
+        self.review_crossed_dials(now);
         let free = self.guest.room.count_free(self.count_kept_peers(|_| true), connections);
         let has_room = |free: Option<isize>| free.is_none_or(|free| free > 0);
         if has_room(std::mem::replace(&mut self.guest.room.free, free)) != has_room(free) {

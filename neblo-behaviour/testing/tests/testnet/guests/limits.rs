@@ -20,23 +20,51 @@ async fn start_with_limited_leader(net: &Testnet, count: usize, limit: u32) -> V
     all
 }
 
+fn expect_work_and_rest(count: usize, limit: u32, gossips: bool) {
+    run(async |net| {
+        let all = start_limited(&net, count, limit, gossips).await;
+        wait_until_ready(&net, &all).await;
+        expect_calls(&all).await;
+        expect_answers(&all).await;
+        net.advance(10 * MINUTE).await;
+        take_dials(&all);
+        net.advance(10 * MINUTE).await;
+        expect_answers(&all).await;
+        let dials = take_dials(&all);
+        assert!(dials <= 20 * count, "{dials} dials in ten minutes");
+        assert_eq!(measure_cover(&all), 1_000);
+    });
+}
+
 #[test]
 fn nodes_work_within_a_limit_and_come_to_rest() {
-    for (count, limit, gossips) in [(12, 8, false), (12, 8, true), (20, 12, false)] {
-        run(async |net| {
-            let all = start_limited(&net, count, limit, gossips).await;
-            wait_until_ready(&net, &all).await;
-            expect_calls(&all).await;
-            expect_answers(&all).await;
-            net.advance(10 * MINUTE).await;
-            take_dials(&all);
-            net.advance(10 * MINUTE).await;
-            expect_answers(&all).await;
-            let dials = take_dials(&all);
-            assert!(dials <= 20 * count, "{dials} dials in ten minutes");
-            assert_eq!(measure_cover(&all), 1_000);
-        });
-    }
+    expect_work_and_rest(12, 8, false);
+}
+
+#[test]
+#[ignore = "runs in .ci/long-tests"]
+fn more_nodes_and_nodes_that_gossip_work_within_a_limit() {
+    expect_work_and_rest(12, 8, true);
+    expect_work_and_rest(20, 12, false);
+}
+
+#[test]
+fn peers_that_dial_each_other_at_once_keep_one_connection_under_a_limit() {
+    run(async |net| {
+        net.configure_binding(|binding| binding.with_max_peers(Some(20)));
+        let all = start_network(&net, 10, |_| Options { gossips: true, ..Options::default() }).await;
+        let count_redundant = |application: &Application| {
+            let info = application.with_swarm(|swarm| swarm.network_info());
+            info.connection_counters().num_established() as usize - info.num_peers()
+        };
+        let count_all = || all.iter().map(count_redundant).sum::<usize>();
+        net.wait_until(async || count_all() > 0).await;
+        net.advance(MINUTE).await;
+        assert_eq!(count_all(), 0);
+        assert!(all.iter().all(|application| application.with_seen(|seen| seen.lost_peers.is_empty())));
+        expect_calls(&all).await;
+        expect_answers(&all).await;
+    });
 }
 
 #[test]
