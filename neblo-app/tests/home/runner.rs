@@ -9,7 +9,7 @@ use libtest_mimic::{Arguments, Trial};
 use crate::lab::Lab;
 
 /// Labs that run at once. Most of the time, their nodes wait for timers.
-const THREADS: usize = 6;
+const THREADS: usize = 9;
 
 /// A requirement of a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
