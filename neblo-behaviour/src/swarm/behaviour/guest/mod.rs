@@ -4,7 +4,7 @@
 //! |---|---|
 //! | waits before it dials a peer again that has refused it | `back_offs` |
 //! | leaves room under a limit on connections | `room` |
-//! | keeps one connection of two there | `crossed_dials` |
+//! | keeps one connection after crossed dials, under a limit | `crossed_dials` |
 //! | spares relays that have limits | `circuits` |
 //! | closes what it has dialled and no longer wants | `own_connections` |
 //! | owns no range while nobody can dial it | `mode` |
