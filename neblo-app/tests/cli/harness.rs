@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// Time after which a step of a test hangs. It says nothing about speed.
-const HANG_LIMIT: Duration = Duration::from_secs(120);
+pub(crate) const HANG_LIMIT: Duration = Duration::from_secs(120);
 
 static IS_BENCHMARK: AtomicBool = AtomicBool::new(false);
 
@@ -36,6 +36,14 @@ pub(crate) fn choose_deadline(limit: Instant) -> Instant {
 pub(crate) fn choose_timeout(limit: Duration) -> Duration {
     let now = Instant::now();
     choose_deadline(now + limit) - now
+}
+
+/// Waits for a connection that the test has caused, and fails if none comes. Only Linux applies the time-out to `accept`.
+#[track_caller]
+pub(crate) fn accept_connection(listener: &TcpListener) -> TcpStream {
+    socket2::SockRef::from(listener).set_read_timeout(Some(HANG_LIMIT)).unwrap();
+    let (stream, _) = listener.accept().expect("a connection arrives");
+    stream
 }
 
 /// A command of the program, without settings from the environment.

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use crate::failures::{CONFIG, find_relay};
-use crate::harness::{Connected, Net, Signal, bytes, choose_timeout, wait_until};
+use crate::harness::{Connected, Net, Signal, accept_connection, bytes, choose_timeout, wait_until};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
@@ -93,7 +93,7 @@ fn a_killed_node_resets_its_local_connections() {
     let exposed = net.nodes[1].run(&["expose", &port, "--allow-weak", "--json"]).expect(0).json();
     let connected = Connected::start(&net.nodes[2], exposed[0]["link"].as_str().unwrap());
     let program = TcpStream::connect(&connected.at).unwrap();
-    let (service, _) = listener.accept().unwrap();
+    let service = accept_connection(&listener);
     (&service).write_all(b"half").unwrap();
     (&program).read_exact(&mut [0; 4]).unwrap();
     for (node, mut local) in [(2, program), (1, service)] {

@@ -3,13 +3,19 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::sync::OnceLock;
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
+use std::{panic, thread};
 
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::lab::Lab;
 
 /// Labs that run at once. Most of the time, their nodes wait for timers.
 const THREADS: usize = 9;
+
+/// Time after which a whole test hangs. On a busy machine, the longest takes about three minutes.
+const TEST_HANG_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// A requirement of a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +62,17 @@ fn find_lack(needs: &[Need]) -> Option<String> {
     })
 }
 
+/// Fails a test that hangs, so that the run ends and names it. Its thread stays until then.
+fn run_with_deadline(name: &str, test: fn()) -> Result<(), Failed> {
+    let (sender, outcome) = sync_channel(1);
+    thread::Builder::new().name(name.to_owned()).spawn(move || sender.send(panic::catch_unwind(test)))?;
+    match outcome.recv_timeout(TEST_HANG_LIMIT) {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(cause)) => panic::resume_unwind(cause),
+        Err(_) => Err(format!("it has not ended after {} s", TEST_HANG_LIMIT.as_secs()).into()),
+    }
+}
+
 pub(crate) fn run(tests: &[Test]) -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
@@ -68,8 +85,11 @@ pub(crate) fn run(tests: &[Test]) -> ExitCode {
         }
         let run = move || {
             lack.map_or(Ok(()), Err)?;
-            test();
-            Ok(())
+            if is_on_request {
+                test();
+                return Ok(());
+            }
+            run_with_deadline(name, test)
         };
         Trial::test(name, run).with_ignored_flag(is_on_request || is_skipped)
     };

@@ -9,14 +9,14 @@ use tungstenite::protocol::frame::coding::CloseCode;
 use tungstenite::{Error, Message};
 
 use super::{Connected, WITHIN};
-use crate::harness::{Net, bytes, choose_timeout};
+use crate::harness::{Net, accept_connection, bytes, choose_timeout};
 
 /// Greets one client, and sends its messages back. Returns the port, and a thread that ends with the client's close frame.
 fn start_server() -> (String, JoinHandle<Option<CloseFrame>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
     let serving = std::thread::spawn(move || {
-        let (stream, _) = listener.accept().unwrap();
+        let stream = accept_connection(&listener);
         stream.set_read_timeout(Some(choose_timeout(WITHIN))).unwrap();
         let mut socket = tungstenite::accept(stream).unwrap();
         socket.send(Message::text("welcome")).unwrap();

@@ -4,6 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
 use super::WITHIN;
+use crate::harness::accept_connection;
 
 pub(super) fn read_head(mut socket: &TcpStream) -> String {
     socket.set_read_timeout(Some(WITHIN)).unwrap();
@@ -29,7 +30,7 @@ pub(super) fn check_requests(proxy: &str, host: &str, server: &TcpListener) {
         near.write_all(request.as_bytes()).unwrap();
         near
     };
-    let accept = || server.accept().unwrap().0;
+    let accept = || accept_connection(server);
 
     // No header of the proxy gets through, and it adds none. Its connection serves several requests.
     let mut near = send(String::new());
@@ -80,7 +81,7 @@ pub(super) fn check_interim_answers(proxy: &str, host: &str, server: &TcpListene
     let ask = || {
         let mut near = TcpStream::connect(proxy).unwrap();
         write!(near, "PUT http://{host}/ HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 6\r\n\r\n").unwrap();
-        let far = server.accept().unwrap().0;
+        let far = accept_connection(server);
         assert!(read_head(&far).contains("Expect: 100-continue"));
         (near, far)
     };
