@@ -3,6 +3,7 @@
 mod address_change;
 mod circuits;
 mod connections;
+mod crossed_dials;
 mod handlers;
 mod known_peers;
 mod links;

@@ -61,6 +61,11 @@ pub(super) fn script_host_on(machine: &Machine, key: &Keypair) -> Behaviour {
     script_with(machine, key, Config::default(), SwarmConfig::default().for_host())
 }
 
+/// Creates a scripted guest, which may have a limit of peers.
+pub(super) fn script_guest_on(machine: &Machine, max_peers: Option<usize>) -> Behaviour {
+    script_with(machine, machine.identity(), Config::default(), SwarmConfig::default().with_max_peers(max_peers))
+}
+
 fn script_with(machine: &Machine, key: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour {
     let clock = Clock::new(machine.clock().clone());
     CLOCK.set(clock.clone());
