@@ -51,6 +51,7 @@ pub(crate) fn wait_one_ring(net: &Net, gone: &[usize], within: Duration) -> Vec<
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn sixteen_nodes_form_a_network_and_survive_failures() {
     let mut net = Net::with_config(16, SUBGROUP, CONFIG);
     let begun = Instant::now();

@@ -70,6 +70,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn get_behaves_like_cp() {
     let [pair, other] = Pair::start_two();
     std::thread::scope(|scope| {

@@ -84,7 +84,7 @@ mod wire;
 
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
-    use runner::Need::{self, Example, Glibc, Lab, Program, Request};
+    use runner::Need::{self, Example, Glibc, Lab, Long, Program, Request};
 
     const MINIUPNPD: Need = Program("miniupnpd");
     const DNSMASQ: Need = Program("dnsmasq");
@@ -104,25 +104,26 @@ fn main() -> std::process::ExitCode {
         probe::hosts_of_one_home_talk_and_families_do_not_mix: [Lab],
         probe::a_host_is_counted_and_cut_off: [Lab],
         probe::a_host_moves_to_another_home: [Lab],
-        friends::relayed_friends: [Lab],
+        friends::relayed_friends: [Lab, Long],
+        proxy::curl_git_and_ssh_reach_their_services_and_nothing_else:
+            [Lab, Program("curl"), Program("git"), Program("wget"), Program("python3"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
         drawn::two_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA],
         drawn::odd_vpns_hide_their_homes: [Lab, MINIUPNPD, DNSMASQ],
         visit::a_site_reaches_the_outside_only_without_visit: [Lab, Program("chromium"), Program("firefox-esr")],
         recipes::a_node_is_tied_to_its_vpn: [Lab, MINIUPNPD, DNSMASQ],
         recipes::a_node_hides_its_home_and_needs_its_vpn: [Lab, MINIUPNPD],
+        power_cuts::each_command_outlasts_a_power_cut: [Lab, Program("mkfs.ext4")],
+        quick::quick: [Lab],
         recipes::a_message_tells_a_new_address: [Lab, MINIUPNPD, CONNTRACK],
         recipes::friends_meet_through_ipfs: [Lab, KUBO],
         recipes::a_rented_server_lets_friends_in: [Lab],
         firewall::firewall: [Lab],
-        forwarding::each_protocol: [Lab, MINIUPNPD],
-        forwarding::a_new_address: [Lab, MINIUPNPD],
+        forwarding::each_protocol: [Lab, MINIUPNPD, Long],
+        forwarding::a_new_address: [Lab, MINIUPNPD, Long],
         friends::friends: [Lab],
         drives::a_network_drive_that_is_off_stops_only_its_own_files: [Glibc],
-        proxy::curl_git_and_ssh_reach_their_services_and_nothing_else:
-            [Lab, Program("curl"), Program("git"), Program("wget"), Program("python3"), Program("/usr/sbin/sshd"), Program("nc.openbsd")],
         connections::a_connection_outlives_a_relay_and_a_change_of_network: [Lab],
         chat::a_chat_joins_from_behind_a_router_and_returns: [Lab, Example("circle_chat")],
-        power_cuts::each_command_outlasts_a_power_cut: [Lab, Program("mkfs.ext4")],
         recipes::the_router_opens_a_port: [Lab, MINIUPNPD],
         recipes::five_homes_meet_at_a_dyndns_name: [Lab, DNSMASQ],
         recipes::friends_meet_at_a_fixed_address: [Lab],
@@ -130,7 +131,6 @@ fn main() -> std::process::ExitCode {
         recipes::friends_meet_on_a_mesh_vpn: [Lab],
         recipes::nodes_of_one_home_find_each_other: [Lab],
         recipes::each_block_of_commands_has_a_test: [],
-        quick::quick: [Lab],
         quick::families: [Lab],
         quick::neighbours: [Lab],
         quick::without_addresses: [Lab],
@@ -147,7 +147,7 @@ fn main() -> std::process::ExitCode {
         views::files_arrive_where_the_user_looks_with_the_users_rights: [Lab],
         offline::a_node_starts_on_a_machine_that_is_offline: [Lab],
         programs::git_clones_through_a_port_and_through_a_pipe: [Program("git")],
-        programs::curl_reads_a_hundred_pages_at_once: [Program("curl")],
+        programs::curl_reads_a_hundred_pages_at_once: [Program("curl"), Long],
         programs::python_publishes_searches_and_downloads: [Program("python3")],
         drawn::many_circles_form_and_stay_together: [Lab, MINIUPNPD, DNSMASQ, CONNTRACK, TAYGA, Request],
         friends::friends_start_often: [Lab, Request],

@@ -28,6 +28,8 @@ pub(crate) enum Need {
     Program(&'static str),
     /// An example of another crate. `cargo test --workspace` builds it.
     Example(&'static str),
+    /// Too much time for `cargo test`. Only `--ignored` runs it, and `.ci/long-tests` selects it by its kind `[long]`.
+    Long,
     /// Many minutes, or a user's help. Only `--ignored` runs it.
     Request,
 }
@@ -58,7 +60,7 @@ fn find_lack(needs: &[Need]) -> Option<String> {
         }
         Need::Program(name) => Command::new(name).arg("--version").output().err().map(|why| format!("{name}: {why}")),
         Need::Example(name) => (!locate_example(name).exists()).then(|| format!("the example {name} is not built")),
-        Need::Request => None,
+        Need::Long | Need::Request => None,
     })
 }
 
@@ -79,8 +81,9 @@ pub(crate) fn run(tests: &[Test]) -> ExitCode {
     let is_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
     let prepare = |&(name, test, needs): &Test| {
         let (lack, is_on_request) = (find_lack(needs), needs.contains(&Need::Request));
+        let is_long = needs.contains(&Need::Long);
         let is_skipped = lack.is_some() && !is_ci;
-        if let Some(lack) = lack.as_ref().filter(|_| is_skipped && !is_on_request && !arguments.list) {
+        if let Some(lack) = lack.as_ref().filter(|_| is_skipped && !is_on_request && !is_long && !arguments.list) {
             eprintln!("{name} is ignored: {lack}");
         }
         let run = move || {
@@ -91,7 +94,8 @@ pub(crate) fn run(tests: &[Test]) -> ExitCode {
             }
             run_with_deadline(name, test)
         };
-        Trial::test(name, run).with_ignored_flag(is_on_request || is_skipped)
+        let kind = if is_long { "long" } else { "" };
+        Trial::test(name, run).with_kind(kind).with_ignored_flag(is_long || is_on_request || is_skipped)
     };
     if !arguments.list && arguments.filter.is_none() {
         eprintln!("cargo runs no test of the page or the Python client: see CONTRIBUTING.md for their scripts");

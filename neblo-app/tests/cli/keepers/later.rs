@@ -63,6 +63,7 @@ fn nothing_shows_before_the_batch_and_the_choice_stays() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn versions_and_the_withdrawal_come_with_batches_while_the_publisher_is_off() {
     let mut circle = Circle::start(5, "1GB");
     circle.set_batches(8);
@@ -111,6 +112,7 @@ fn a_publisher_who_has_lost_the_key_of_a_hidden_copy_is_told() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn what_is_deleted_or_replaced_is_taken_back_before_the_node_stops_or_is_named() {
     let mut circle = Circle::start(5, "10MB");
     circle.set_batches(7 * 86_400);

@@ -28,8 +28,7 @@ use crate::{
 const WATCHED_FOR: Duration = Duration::from_secs(18);
 
 /// The rows about changed files, which the node notices within this time.
-const SOURCE_ROWS: [&str; 3] =
-    ["the revocation of what waits for its batch", "an edit, a new version or a renewal", "a deletion"];
+const SOURCE_ROWS: [&str; 2] = ["the revocation of what waits for its batch", "an edit, a new version or a renewal"];
 const SOURCES_CHECKED_WITHIN: Duration = Duration::from_secs(60);
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -151,17 +150,8 @@ async fn check_probe(row: &str, outcome: &str, probe: &Probe<'_>) {
 }
 
 #[test]
-fn each_call_and_command_does_what_the_table_says() {
-    check_rows(|row| !SOURCE_ROWS.contains(&row));
-}
-
-#[test]
 #[ignore = "runs in .ci/long-tests"]
-fn changed_files_do_what_the_table_says() {
-    check_rows(|row| SOURCE_ROWS.contains(&row));
-}
-
-fn check_rows(is_chosen: fn(&str) -> bool) {
+fn each_call_and_command_does_what_the_table_says() {
     let section = read_section();
     for command in neblo_app::cli::command().get_subcommands().map(|command| command.get_name()) {
         assert!(section.contains(&format!("`neblo {command}")), "the section lacks {command}");
@@ -306,7 +296,6 @@ fn check_rows(is_chosen: fn(&str) -> bool) {
             "calls `without_anonymity`" => handle.clone().without_anonymity().listen(&format!("open{round}")).await?,
         };
         assert!(table.keys().all(|row| probes.iter().any(|(probed, _)| probed == row)), "a row has no probe");
-        let probes: Vec<_> = probes.into_iter().filter(|(row, _)| is_chosen(row)).collect();
         join_all(
             probes.iter().map(async |(row, probe)| {
                 probe(0).await.unwrap_or_else(|error| panic!("{row}, with consent: {error}"))

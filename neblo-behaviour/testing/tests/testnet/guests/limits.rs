@@ -108,6 +108,7 @@ fn a_node_without_room_for_relays_says_so() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_leader_without_room_for_all_members_sends_some_to_other_subgroups() {
     run(async |net| {
         let all = start_with_limited_leader(&net, 20, 16).await;

@@ -88,6 +88,7 @@ pub(super) async fn start_liar(net: &Testnet, network: &Network, lie: Lie) -> No
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn one_lying_owner_neither_hides_nor_forges_nor_turns_back_a_value() {
     for (lie, liars_copy) in LIES.into_iter().flat_map(|lie| [(lie, 0), (lie, 2)]) {
         run(async |net| {
