@@ -30,6 +30,7 @@ fn list_names(hits: &[Value]) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup() {
     let net = Net::with_config(10, 5, CONFIG);
     let (publisher, requester) = pick_ends(&net.wait_ready(SOON));

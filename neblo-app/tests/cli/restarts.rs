@@ -49,6 +49,7 @@ fn files(folder: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn downloads_survive_restarts_and_deaths() {
     let mut net = Net::with_config(9, 5, CONFIG);
     let statuses = net.wait_ready(SOON);

@@ -172,6 +172,7 @@ fn a_holder_with_a_wrong_clock_releases_nothing() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_founder_whose_clock_is_wrong_by_days_stops_no_post() {
     for days in [-3, 3, 400] {
         run(async |net| {

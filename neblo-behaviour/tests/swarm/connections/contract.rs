@@ -150,6 +150,7 @@ fn read_seeds(usual_count: u64) -> Range<u64> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_few_seeds_keep_the_contract() {
     check_seeds(1..1 + USUAL_SEEDS as u64);
 }

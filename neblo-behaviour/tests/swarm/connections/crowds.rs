@@ -10,6 +10,7 @@ async fn start_circle(net: &Testnet, memory: usize) -> Vec<neblo_testing::Member
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_listener_holds_200_connections_through_a_dead_relay_and_refuses_the_next_at_once() {
     run(async |net| {
         let members = start_circle(&net, MemoryBudget::default().limit()).await;

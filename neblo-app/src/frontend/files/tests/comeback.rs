@@ -103,6 +103,7 @@ fn the_third_to_return_brings_its_port_back_although_the_others_follow_at_once()
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_download_that_has_waited_for_an_hour_notices_its_publisher_within_a_minute() {
     neblo_testing::run(async |net| {
         let (friends, mut nodes) = Friends::found(&net).await;

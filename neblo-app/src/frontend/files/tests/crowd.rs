@@ -97,6 +97,7 @@ impl<'a> Circle<'a> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_album_a_large_file_and_a_new_version_leave_the_publisher_once() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;

@@ -168,6 +168,7 @@ async fn refusals_end_the_requests_and_are_named() {
 }
 
 #[tokio::test]
+#[ignore = "runs in .ci/long-tests"]
 async fn a_router_that_hangs_is_given_up() {
     let listener = TcpListener::bind((HOST, 0)).await.unwrap();
     let control = Url::parse(&format!("http://{}/", listener.local_addr().unwrap())).unwrap();

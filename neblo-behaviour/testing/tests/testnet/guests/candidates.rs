@@ -48,6 +48,7 @@ fn a_peer_may_be_named_before_joining() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn networks_become_one_when_the_application_connects_them() {
     run_seeds(1..=4, async |net| {
         let mut all = start_network(&net, 4, |_| Options::default()).await;

@@ -107,6 +107,7 @@ async fn run_story(net: &Testnet, lacks_neblo: bool) -> Outcome {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_application_keeps_its_connections_messages_and_circuits_with_neblo() {
     let without = run(async |net| run_story(&net, true).await);
     assert_eq!(without, Outcome { connections: 60, lost_connections: 0, messages: 60 * 30, denied_circuits: 0 });

@@ -37,6 +37,7 @@ fn expect_work_and_rest(count: usize, limit: u32, gossips: bool) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn nodes_work_within_a_limit_and_come_to_rest() {
     expect_work_and_rest(12, 8, false);
 }
@@ -68,6 +69,7 @@ fn peers_that_dial_each_other_at_once_keep_one_connection_under_a_limit() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_peer_manager_may_close_all_spare_peers() {
     run(async |net| {
         let all = start_network(&net, 20, |_| Options::default()).await;

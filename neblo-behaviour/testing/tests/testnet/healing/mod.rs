@@ -161,6 +161,7 @@ fn conclude(outcomes: &BTreeMap<u64, Outcome>) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_few_seeds_heal_within_a_minute() {
     conclude(&play_seeds(1..1 + USUAL_SEEDS as u64, 1));
 }
