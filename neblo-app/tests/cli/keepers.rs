@@ -226,6 +226,7 @@ fn a_keeper_fetches_only_the_changed_files_of_a_new_version() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_damaged_copy_or_a_missing_disk_never_yields_wrong_bytes() {
     let circle = Circle::start(3, "1GB");
     let disk = circle.dir.path().join("disk");
@@ -259,6 +260,7 @@ fn a_damaged_copy_or_a_missing_disk_never_yields_wrong_bytes() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_download_goes_on_from_the_publisher_when_its_keeper_dies() {
     let mut circle = Circle::start(4, "1GB");
     circle.stop(FRIEND);

@@ -97,6 +97,7 @@ fn versions_and_the_withdrawal_come_with_batches_while_the_publisher_is_off() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_publisher_who_has_lost_the_key_of_a_hidden_copy_is_told() {
     let mut circle = Circle::start(4, "10MB");
     circle.set_batches(7 * 86_400);

@@ -28,6 +28,7 @@ fn wait_for_observers(node: &Node, observers: &Value) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn the_status_names_a_leader_that_keeps_and_trust_can_be_taken_back() {
     let mut circle = Circle::start(4, "1GB");
     let publisher = &circle.nodes[PUBLISHER];

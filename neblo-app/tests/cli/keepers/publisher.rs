@@ -30,6 +30,7 @@ fn find_link(circle: &Circle, name: &str) -> Option<String> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_edit_or_a_rename_takes_only_the_changed_files_from_the_keeper() {
     let mut circle = Circle::start(4, "1GB");
     let (album, [deleted, edited, renamed, untouched]) = write_album(&circle);
@@ -55,6 +56,7 @@ fn an_edit_or_a_rename_takes_only_the_changed_files_from_the_keeper() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_keeper_serves_the_last_version_until_it_has_the_next() {
     let mut circle = Circle::start(4, "1GB");
     let (album, photos) = write_album(&circle);
@@ -79,6 +81,7 @@ fn a_keeper_serves_the_last_version_until_it_has_the_next() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn nothing_appears_because_its_publisher_has_joined_or_a_keeper_has_refused() {
     let mut circle = Circle::start(5, "1GB");
     let (album, [deleted, edited, ..]) = write_album(&circle);
@@ -107,6 +110,7 @@ fn nothing_appears_because_its_publisher_has_joined_or_a_keeper_has_refused() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_removed_members_node_takes_its_copies_back() {
     let circle = Circle::start(5, "1GB");
     circle.publish_kept(&circle.write("diary.txt", b"mine"));
