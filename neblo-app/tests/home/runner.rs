@@ -14,7 +14,7 @@ use crate::lab::Lab;
 /// Labs that run at once. Most of the time, their nodes wait for timers.
 const THREADS: usize = 9;
 
-/// Time after which a whole test hangs. On a busy machine, the longest takes about three minutes.
+/// Time after which a whole test hangs. On a busy machine, the longest takes over four minutes.
 const TEST_HANG_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// A requirement of a test.
