@@ -2,9 +2,11 @@
 
 #![allow(dead_code, reason = "each test uses a part of it")]
 
-// Other tests include this file by its path, so its module needs one too.
+// Other tests include this file by its path, so its modules need one too.
 #[path = "harness/download.rs"]
 mod download;
+#[path = "harness/nested_dir.rs"]
+mod nested_dir;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -17,10 +19,10 @@ use std::time::{Duration, Instant};
 
 use rustix::process;
 use serde_json::Value;
-use tempfile::TempDir;
 
 #[allow(unused_imports, reason = "each test uses a part of it")]
 pub(crate) use self::download::{Download, Gap};
+pub(crate) use self::nested_dir::NestedDir;
 
 /// Time after which a step of a test hangs. It says nothing about speed.
 pub(crate) const HANG_LIMIT: Duration = Duration::from_secs(120);
@@ -267,7 +269,7 @@ const QUIC: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 #[derive(Debug)]
 pub(crate) struct Net {
     pub(crate) nodes: Vec<Node>,
-    pub(crate) dir: TempDir,
+    pub(crate) dir: NestedDir,
     subgroup_size: usize,
     config: &'static str,
     transport: Transport,
@@ -286,7 +288,7 @@ impl Net {
 
     /// Starts nodes that listen on this transport.
     pub(crate) fn over(transport: Transport, count: usize, subgroup_size: usize, config: &'static str) -> Self {
-        let dir = TempDir::with_prefix("neblo-").unwrap();
+        let dir = NestedDir::create();
         let mut net = Self { nodes: Vec::new(), dir, subgroup_size, config, transport };
         (0..count).for_each(|_| net.grow());
         net

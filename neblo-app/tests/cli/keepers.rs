@@ -11,9 +11,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value;
-use tempfile::{TempDir, tempdir};
 
-use crate::harness::{Download, Finished, Node, Signal, bytes, run, wait_until};
+use crate::harness::{Download, Finished, NestedDir, Node, Signal, bytes, run, wait_until};
 
 const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 const SOON: Duration = Duration::from_secs(60);
@@ -24,13 +23,13 @@ const FRIEND: usize = 2;
 
 struct Circle {
     nodes: Vec<Node>,
-    dir: TempDir,
+    dir: NestedDir,
 }
 
 impl Circle {
     /// Starts `count` members. The founder has this size for copies.
     fn start(count: usize, size: &str) -> Self {
-        let dir = tempdir().unwrap();
+        let dir = NestedDir::create();
         let mut nodes: Vec<Node> = Vec::new();
         for number in 0..count {
             let data_dir = dir.path().join(format!("n{number}"));

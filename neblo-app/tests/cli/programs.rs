@@ -12,11 +12,10 @@ use std::time::Duration;
 use neblo_app::tunnel::ConnectLink;
 use neblo_client::{Connection, ListenerEvent, Reason, StateKind, Stream, TopicEvent};
 use neblo_host::{Folder, Host};
-use tempfile::{TempDir, tempdir};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::harness::{Connected, Node, bytes, finish, neblo};
+use crate::harness::{Connected, NestedDir, Node, bytes, finish, neblo};
 
 const LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
 const HANG_LIMIT: Duration = Duration::from_secs(400);
@@ -25,13 +24,13 @@ const ENDS: [usize; 2] = [1, 2];
 
 struct Circle {
     nodes: Vec<Node>,
-    dir: TempDir,
+    dir: NestedDir,
 }
 
 impl Circle {
     /// With `NEBLO_RELEASED`, all members but the ends run that program.
     fn start(size: usize) -> Self {
-        let mut circle = Self { nodes: Vec::new(), dir: tempdir().unwrap() };
+        let mut circle = Self { nodes: Vec::new(), dir: NestedDir::create() };
         for number in 0..size {
             let data_dir = circle.dir.path().join(number.to_string());
             std::fs::create_dir(&data_dir).unwrap();

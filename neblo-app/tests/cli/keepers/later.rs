@@ -125,7 +125,8 @@ fn what_is_deleted_or_replaced_is_taken_back_before_the_node_stops_or_is_named()
     fs::write(&replaced, "another text").unwrap();
     circle.nodes[PUBLISHER].publish(&replaced, &[]);
     fs::remove_file(deleted).unwrap();
-    assert!(!circle.stop(PUBLISHER).contains("not confirmed"));
+    let said = circle.stop(PUBLISHER);
+    assert!(!said.contains("not confirmed"), "{said}");
     let has_current_files = || {
         let copies = circle.report()["copies"].as_array().unwrap().clone();
         let mut names: Vec<_> = copies.iter().map(|copy| copy["name"].as_str().unwrap().to_owned()).collect();

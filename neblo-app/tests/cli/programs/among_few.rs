@@ -15,6 +15,7 @@ use neblo_behaviour::net::{self, ListenOptions, Pause};
 use neblo_behaviour::swarm::{Announcement, LookupEvent};
 use neblo_behaviour::{Handle, State};
 use serde_json::Value;
+use tempfile::tempdir;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 

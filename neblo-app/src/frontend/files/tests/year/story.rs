@@ -513,11 +513,14 @@ impl Year<'_> {
 }
 
 pub(super) async fn play(net: &Testnet, days: u64) -> History {
-    let dir = tempfile::tempdir().unwrap();
+    let root = tempfile::tempdir().unwrap();
+    // A node searches three levels above a deleted folder. The machine's other files must not change the story.
+    let dir = root.path().join("1").join("2").join("3");
+    fs::create_dir_all(&dir).unwrap();
     let mut year = Year {
         net,
         rng: StdRng::seed_from_u64(net.seed()),
-        dir: dir.path().into(),
+        dir,
         machines: Vec::new(),
         codes: Vec::new(),
         nodes: BTreeMap::new(),
