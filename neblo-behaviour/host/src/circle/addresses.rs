@@ -125,7 +125,7 @@ impl Host {
         self.membership().circle.is_some_and(|own| !own.addresses.known.is_empty())
     }
 
-    /// Compares this node's addresses with those that its friends know. `is_fresh` says that all connections are younger than those of `now`.
+    /// Compares this node's addresses with those that its friends know. `is_fresh` says that no connection may be a dead one from before a move.
     pub(crate) async fn review_addresses(&self, now: Vec<Multiaddr>, is_fresh: bool) -> Result<(), Error> {
         let before = self.membership().circle.ok_or(Error::NoCircle)?.addresses;
         if !before.has_moved && (now.is_empty() || now == before.known) || self.reachability().awaits_address {

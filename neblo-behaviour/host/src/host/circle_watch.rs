@@ -1,7 +1,7 @@
 //! Keeps a node and its circle in reach of each other, after one of them has moved or was recovered.
 
 use std::sync::Weak;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use libp2p::Multiaddr;
 
@@ -10,6 +10,8 @@ use crate::error::Error;
 
 /// Time from a change to the next look. A node that has just started or moved reaches a friend in this time, if it can.
 const SETTLES_WITHIN: Duration = Duration::from_secs(2);
+/// Time after a move in which a connection may still be a dead one from before. One that lasts longer leads to the new address.
+const DEAD_CONNECTIONS_END_WITHIN: Duration = Duration::from_secs(45);
 /// Interval between dials to the addresses in a recovery text.
 const DIAL_EVERY: Duration = Duration::from_secs(16);
 
@@ -45,7 +47,10 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
         let connected = host.peers();
         // Connections from before a change of address take a while to end. They show nothing about the new address.
         let moved_at = host.0.shared.lock().moved_at;
-        let is_fresh = connected.iter().all(|peer| moved_at.is_none_or(|moved_at| peer.since >= moved_at));
+        let has_older = |moved_at: &Instant| connected.iter().any(|peer| peer.since < *moved_at);
+        let doubts_until = moved_at.filter(has_older).map(|moved_at| moved_at + DEAD_CONNECTIONS_END_WITHIN);
+        let doubts_until = doubts_until.filter(|until| clock.now() < *until);
+        let is_fresh = doubts_until.is_none();
         let is_dial_due = clock.now() >= next_dial;
         if is_dial_due {
             next_dial = clock.now() + DIAL_EVERY;
@@ -66,7 +71,10 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
         if is_recovering {
             let _is_due = clock.timeout_at(next_dial - SETTLES_WITHIN, activity.wait_for_change()).await;
         } else if look > 0 && !awaits_time {
-            activity.wait_for_change().await;
+            match doubts_until {
+                Some(until) => _ = clock.timeout_at(until, activity.wait_for_change()).await,
+                None => _ = activity.wait_for_change().await,
+            }
         }
         clock.sleep(SETTLES_WITHIN).await;
     }

@@ -38,7 +38,7 @@ pub(crate) struct Friends {
 }
 
 impl Company {
-    /// `is_fresh` says that all connections are younger than the present addresses.
+    /// `is_fresh` says that no connection may be a dead one from before a move.
     pub(crate) fn find(friends: Friends, has_other_way_in: bool, is_fresh: bool) -> Self {
         let here = friends.listed.min(friends.connected);
         match here {

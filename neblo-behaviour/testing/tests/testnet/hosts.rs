@@ -182,6 +182,31 @@ fn a_friend_finds_a_node_that_has_moved_through_its_message() {
 }
 
 #[test]
+fn a_move_ends_when_all_friends_are_back_also_if_their_old_connections_ended_late() {
+    run(async |net| {
+        let [one, two] = [(); 2].map(|()| add_home(&net));
+        let (founder, _) = start(configure(&one).found_as(name_network(), "Chess club").unwrap()).await;
+        let (friend, _) = start(configure(&two).accept(&invite(&founder)).unwrap()).await;
+        net.advance(MINUTE).await;
+        let since = founder.peers()[0].since;
+        net.change_address(&one.0);
+        net.wait_until(async || {
+            founder.addresses().iter().any(|own| own.iter().next() == one.0.address().iter().next())
+        })
+        .await;
+        // A running friend would wait for the end of its connection.
+        drop(friend);
+        net.wait_until(async || Folder::open(&two.1).is_ok()).await;
+        let message = founder.write_address_message().unwrap();
+        let _friend = start(configure(&two).accept_addresses(&message).unwrap()).await;
+        net.advance(MINUTE).await;
+        assert_eq!(founder.peers()[0].since, since, "a new connection has opened before the old one ended");
+        let circle = founder.describe_circle().await.unwrap();
+        assert_eq!((circle.people_here, circle.has_moved), (2, false));
+    });
+}
+
+#[test]
 fn a_message_with_addresses_needs_its_senders_signature() {
     run(async |net| {
         let members = net.start_circle(2).await;
