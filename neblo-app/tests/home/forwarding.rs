@@ -158,11 +158,12 @@ pub(crate) fn a_new_address() {
     let founder = lab.host(Kind::Port);
     let mut routers = vec![Miniupnpd::start(&founder, Protocol::Pcp, ALLOW)];
     let mut net = Net::prepare(lab, "join_cost = 0\n".to_owned());
-    let (code, _) = found(&founder, &net.make_data_dir(), &[]);
+    found(&founder, &net.make_data_dir(), &[]);
     net.resume(founder);
     wait_router(&net, 0, &["PCP"]);
-    net.join_with(Kind::Port, &code);
-    net.join(Kind::Cone, 0);
+    // The founder could dial a friend behind a cone router, and would then need no message.
+    net.join(Kind::Port, 0);
+    net.join(Kind::Port, 0);
     let wait_together = |net: &Net| {
         let is_in = |circle: &serde_json::Value| circle["people_here"] == 3 && circle["has_moved"] == false;
         let are_in = || net.nodes.iter().all(|node| is_in(&node.status()["circle"])).then_some(());
