@@ -98,7 +98,7 @@ fn create_topic() -> gossipsub::IdentTopic {
     gossipsub::IdentTopic::new("news")
 }
 
-/// It has neither a mesh nor gossip, because the heartbeat counts real time. Each message goes straight to all connected peers.
+/// It has no heartbeat, mesh or gossip, because their real timer would reorder events. Each message goes straight to all connected peers.
 fn create_gossipsub(machine: &Machine) -> gossipsub::Behaviour {
     let config = gossipsub::ConfigBuilder::default()
         .mesh_outbound_min(0)
@@ -107,6 +107,7 @@ fn create_gossipsub(machine: &Machine) -> gossipsub::Behaviour {
         .mesh_n_high(0)
         .gossip_lazy(0)
         .gossip_factor(0.0)
+        .heartbeat_initial_delay(Duration::from_secs(86_400))
         .build();
     let signed = gossipsub::MessageAuthenticity::Signed(machine.identity().clone());
     let mut gossipsub = gossipsub::Behaviour::new(signed, config.unwrap()).unwrap();
