@@ -4,7 +4,7 @@ use std::fmt;
 
 use chacha20::XChaCha20;
 use chacha20::cipher::{KeyIvInit, StreamCipher};
-use chacha20poly1305::aead::AeadInPlace;
+use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use libp2p_identity::{Keypair, PeerId, PublicKey};
 use rand::Rng;
@@ -124,7 +124,7 @@ impl Keys<PeerId> for SwarmKeys {
         let (aead, mut stream) = layer_ciphers(key, &nonce);
         let mut sealed = *head;
         // Both inputs are far below the limit of one nonce, so neither cipher fails. If one did, random bytes would replace its output.
-        let tag = aead.encrypt_in_place_detached(&nonce.into(), &[], &mut sealed).unwrap_or_else(|_| {
+        let tag = aead.encrypt_inout_detached(&nonce.into(), &[], sealed.as_mut_slice().into()).unwrap_or_else(|_| {
             rng.fill_bytes(&mut sealed);
             Default::default()
         });
@@ -144,7 +144,7 @@ impl Keys<PeerId> for SwarmKeys {
         let tag: [u8; 16] = tag.try_into().ok()?;
         let (aead, mut stream) = layer_ciphers(key, nonce);
         let mut head = *plain;
-        aead.decrypt_in_place_detached(nonce.into(), &[], &mut head, &tag.into()).ok()?;
+        aead.decrypt_inout_detached(nonce.into(), &[], head.as_mut_slice().into(), &tag.into()).ok()?;
         stream.try_apply_keystream(rest).ok()?;
         Some(head)
     }
