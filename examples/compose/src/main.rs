@@ -7,6 +7,8 @@
 //! cargo run -p compose
 //! ```
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -59,7 +59,7 @@ pub(crate) async fn run(
             Some(data) = exit.next() => { // NEBLO
                 let gossipsub = &mut swarm.behaviour_mut().gossipsub; // NEBLO
                 let is_published = is_valid(&data) && gossipsub.publish(IdentTopic::new(TOPIC), data.clone()).is_ok(); // NEBLO
-                Some((data, *swarm.local_peer_id())).filter(|_| is_published) // NEBLO
+                is_published.then_some((data, *swarm.local_peer_id())) // NEBLO
             } // NEBLO
         };
         if let Some((data, from)) = seen {

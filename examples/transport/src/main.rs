@@ -1,5 +1,7 @@
 //! Unmodified request-response and gossipsub, carried anonymously. They differ from a swarm on TCP in transport and discovery.
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
+
 use anyhow::{Error, Result};
 use futures::{StreamExt, future::select_all};
 use libp2p::gossipsub::{self, Event as Gossip, IdentTopic, MessageAuthenticity::RandomAuthor, ValidationMode};

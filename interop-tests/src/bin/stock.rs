@@ -11,6 +11,8 @@
 //! `--garbage` it sends invalid bytes instead of the Hello. The exit code is 3 if the node closes the connection
 //! because of them.
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
+
 use std::process::ExitCode;
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Tests a node against a stock libp2p process without NEBLO's code.
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
+
 use std::process::Output;
 use std::time::Duration;
 

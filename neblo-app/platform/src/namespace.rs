@@ -30,6 +30,6 @@ async fn enable_loopback() -> io::Result<()> {
     const LOOPBACK_INDEX: u32 = 1;
     let (connection, netlink, _) = rtnetlink::new_connection()?;
     tokio::spawn(connection);
-    let change = rtnetlink::LinkUnspec::new_with_index(LOOPBACK_INDEX).up().build();
+    let change = rtnetlink::LinkUnspec::new_with_ifindex(LOOPBACK_INDEX).up().build();
     netlink.link().set(change).execute().await.map_err(io::Error::other)
 }

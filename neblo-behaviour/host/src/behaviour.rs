@@ -12,6 +12,8 @@
 //! | dials no private address that a stranger names | `public_only` |
 //! | calls libp2p's behaviours where it changes nothing | `delegate` |
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
+
 #[macro_use]
 mod delegate;
 

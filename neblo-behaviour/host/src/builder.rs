@@ -340,7 +340,7 @@ impl Builder {
     pub(crate) fn describe_disclosure(&self) -> Option<Disclosure> {
         let mut disclosure = Disclosure::default();
         disclosure.hides_home = self.hides_home;
-        Some(disclosure).filter(|_| self.uses_network() || self.hides_home)
+        (self.uses_network() || self.hides_home).then_some(disclosure)
     }
 
     /// Puts network and circle into the options of the protocol.

@@ -131,7 +131,7 @@ fn read_network(bound_interface: Option<String>, needs_vpn: bool) -> Network {
     network.bound_interface = bound_interface;
     network.needs_vpn = needs_vpn;
     network.sources = read_sources();
-    network.interfaces = netdev::get_interfaces().into_iter().map(convert_interface).collect();
+    network.interfaces = netdev::interfaces().map(convert_interface).collect();
     // Their order is random, and another order would count as a change of the network.
     network.interfaces.sort_by_key(|interface| interface.index);
     network.routes = read_routes();

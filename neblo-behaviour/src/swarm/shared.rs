@@ -162,7 +162,7 @@ impl Shared {
     /// Reserves one of `max` places for commands sent without waiting.
     pub(crate) fn permit(self: &Arc<Self>, max: usize) -> Option<Permit> {
         let more = |permits: usize| (permits < max).then_some(permits + 1);
-        self.permits.fetch_update(Ordering::AcqRel, Ordering::Acquire, more).ok().map(|_| Permit(self.clone()))
+        self.permits.try_update(Ordering::AcqRel, Ordering::Acquire, more).ok().map(|_| Permit(self.clone()))
     }
 
     /// Leaves a note and wakes the behaviour.

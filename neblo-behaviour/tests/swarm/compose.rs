@@ -1,3 +1,4 @@
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{identify, ping};
 use neblo_testing::Machine;

@@ -109,9 +109,9 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     for (case, name) in CASES.iter().enumerate() {
         print(&format!("{name}, seconds"), &|circle| Some(circle[case]?.seconds));
         print(&format!("{name}, albums uploaded"), &|circle| Some(circle[case]?.albums));
-        print(&format!("{name}, crossings"), &|circle| Some(circle[case]?.crossings).filter(|_| case != 4));
+        print(&format!("{name}, crossings"), &|circle| (case != 4).then_some(circle[case]?.crossings));
         print(&format!("{name}, crossings after the restart"), &|circle| circle[case]?.crossings_after_restart);
-        print(&format!("{name}, efficiency"), &|circle| Some(circle[case]?.efficiency).filter(|_| case != 4));
+        print(&format!("{name}, efficiency"), &|circle| (case != 4).then_some(circle[case]?.efficiency));
         let profiles: Vec<_> = circles.iter().filter_map(|circle| circle[case]?.profile).collect();
         for (column, purpose) in USES.iter().enumerate().filter(|_| !profiles.is_empty()) {
             let mean = profiles.iter().map(|profile| profile[column]).sum::<f64>() / profiles.len() as f64;

@@ -10,7 +10,10 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use http_range_header::{EndPosition, StartPosition, parse_range_header};
+use http_range_header::{
+    SyntacticallyCorrectRange::{FromLast, FromStart, Indexed},
+    parse_range_header,
+};
 use serde::Deserialize;
 
 use super::responses::{Answer, ErrorResponse};
@@ -38,11 +41,11 @@ impl RequestedRange {
     fn choose(&self, tag: &str, len: u64) -> Option<Range<u64>> {
         // A server may ignore a header that it cannot read, or that has several ranges.
         let header = self.range.as_ref().filter(|_| self.condition.as_ref().is_none_or(|it| it == tag))?;
-        let [wanted] = parse_range_header(header.to_str().ok()?).ok()?.ranges[..] else { return None };
-        Some(match (wanted.start, wanted.end) {
-            (StartPosition::FromLast(count), _) => len.saturating_sub(count)..len,
-            (StartPosition::Index(start), EndPosition::Index(last)) => start..last.saturating_add(1).min(len),
-            (StartPosition::Index(start), EndPosition::LastByte) => start..len,
+        let [wanted] = parse_range_header(header.to_str().ok()?).ok()?.into_ranges()[..] else { return None };
+        Some(match wanted {
+            FromLast(count) => len.saturating_sub(count)..len,
+            Indexed(start, last) => start..last.saturating_add(1).min(len),
+            FromStart(start) => start..len,
         })
     }
 }

@@ -195,7 +195,7 @@ fn read_owners(dir: &Path) -> Option<Vec<String>> {
     let text = std::fs::read_to_string(dir.join(OWNERS_FILE)).ok()?;
     let owners: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
     let is_valid = !owners.is_empty() && owners.iter().all(|owner| check_network(owner).is_ok());
-    Some(owners).filter(|_| is_valid)
+    is_valid.then_some(owners)
 }
 
 /// Refuses damaged settings before a command writes to them. The node compares the rest when it starts.

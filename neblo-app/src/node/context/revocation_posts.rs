@@ -89,7 +89,7 @@ impl Queued {
         } else if lacks_keeper && now < self.unseen_until || self.is_public && !self.is_held {
             Some(Post::AtOnce)
         } else {
-            Some(Post::WithBatch).filter(|_| !self.is_held)
+            (!self.is_held).then_some(Post::WithBatch)
         }
     }
 }

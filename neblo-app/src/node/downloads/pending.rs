@@ -137,7 +137,7 @@ impl Downloads {
 
     async fn save_pending(&self) -> Result<(), NodeProblem> {
         let _alone = self.pending.saving.lock().await;
-        let find_open = |pending: &Pending| Some(pending.download.clone()).filter(|_| !pending.has_failed);
+        let find_open = |pending: &Pending| (!pending.has_failed).then_some(pending.download.clone());
         let open: Vec<_> = self.pending.pending.lock().values().filter_map(find_open).collect();
         let text = serde_json::to_string(&open).unwrap_or_default();
         Ok(self.node.store().run(move |store| store.set_setting(SETTING, &text)).await?)

@@ -182,7 +182,7 @@ impl CopyJob {
                     self.keeper.node.now(),
                 ))
             }
-            Task::Deposit(copy) => Some(*copy).filter(|_| self.keeper.copies().find(self.id).is_none()),
+            Task::Deposit(copy) => self.keeper.copies().find(self.id).is_none().then_some(*copy),
             Task::Complete | Task::Check => None,
         };
         if let Some(copy) = new {

@@ -78,7 +78,7 @@ impl Publications {
     pub(in crate::node) async fn check_those_for_later(&self) {
         let rows = self.executor.select(|slot| {
             let Version { publication, choices, .. } = &slot.record.version;
-            Some(publication.row).filter(|_| choices.is_later)
+            choices.is_later.then_some(publication.row)
         });
         stream::iter(rows).for_each_concurrent(MAX_CHECKS, async |row| _ = self.check(row).await).await;
     }

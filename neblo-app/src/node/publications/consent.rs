@@ -22,7 +22,7 @@ impl Publications {
     /// Lets their new versions, edits and renewals wait for four people. A row that a leader holds stays.
     pub(in crate::node) async fn withdraw_consent(&self) -> Result<(), NodeProblem> {
         let describe = |slot: &Slot| (slot.record.version.publication.row, slot.state() == OfferState::Held);
-        let rows = self.executor.select(|slot| Some(describe(slot)).filter(|_| has_consent(slot)));
+        let rows = self.executor.select(|slot| has_consent(slot).then_some(describe(slot)));
         let withdrawing = self.executor.run(move |turn| {
             rows.into_iter()
                 .try_for_each(|(row, is_held)| turn.apply(row, Event::ConsentWithdrawn { is_held }).map(drop))

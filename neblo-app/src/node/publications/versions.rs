@@ -157,7 +157,7 @@ impl Versions {
         let mut earlier = Vec::new();
         for before in self.iter().rev() {
             // The root of an unlisted version would let everybody fetch it.
-            let listed = Some(&before.publication.metadata.root).filter(|_| !before.is_unlisted());
+            let listed = (!before.is_unlisted()).then_some(&before.publication.metadata.root);
             for root in listed.into_iter().chain(&before.choices.earlier) {
                 if *root != metadata.root && !earlier.contains(root) {
                     earlier.push(*root);

@@ -78,7 +78,7 @@ impl<'a> Tiff<'a> {
     fn read_entry(&self, at: usize) -> io::Result<Entry<'a>> {
         let (tag, kind) = (self.read_number(at, 2)?, self.read_number(at + 2, 2)?);
         let length = self.read_number(at + 4, 4)?.saturating_mul(measure(kind));
-        let offset = Some(self.read_number(at + 8, 4)?).filter(|_| length > 4);
+        let offset = (length > 4).then_some(self.read_number(at + 8, 4)?);
         let value = self.bytes.cut(offset.unwrap_or(at + 8), length).unwrap_or_default().into();
         Ok(Entry { tag, kind, value, offset })
     }

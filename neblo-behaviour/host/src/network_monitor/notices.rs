@@ -5,6 +5,7 @@ pub(super) struct Notices(netlink_sys::TokioSocket);
 
 #[cfg(target_os = "linux")]
 impl Notices {
+    const NETLINK_ROUTE: i32 = 0;
     /// The groups `RTNLGRP_*` for links, and for the addresses, routes and rules of IPv4 and of IPv6.
     const GROUPS: [u32; 7] = [1, 5, 7, 8, 9, 11, 19];
 
@@ -18,10 +19,10 @@ impl Notices {
 
     fn open() -> std::io::Result<Self> {
         use netlink_sys::AsyncSocket;
-        let mut socket = netlink_sys::TokioSocket::new(netlink_sys::protocols::NETLINK_ROUTE)?;
-        socket.socket_mut().bind_auto()?;
+        let socket = netlink_sys::TokioSocket::new(Self::NETLINK_ROUTE)?;
+        socket.socket_ref().bind_auto()?;
         for group in Self::GROUPS {
-            socket.socket_mut().add_membership(group)?;
+            socket.socket_ref().add_membership(group)?;
         }
         Ok(Self(socket))
     }

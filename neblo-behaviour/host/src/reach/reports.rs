@@ -90,7 +90,7 @@ impl Reports {
         relays.into_iter().find_map(|mut relay| {
             let Some(Protocol::P2p(peer)) = relay.pop() else { return None };
             let was_asked = std::mem::replace(&mut self.by_peer.entry(peer).or_default().is_asked[version], true);
-            Some((peer, relay)).filter(|_| !was_asked)
+            (!was_asked).then_some((peer, relay))
         })
     }
 }

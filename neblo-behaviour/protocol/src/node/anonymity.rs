@@ -124,7 +124,7 @@ pub(super) trait Anonymity<P: Peer>: Sync {
             Command::ConnectToServer { token, hit, allow_weak, server } => {
                 let set = node.prepare_anonymity_set(step);
                 let is_trusted = allow_weak || node.is_small_and_trusted(set);
-                let server = Some(server).filter(|_| !is_trusted);
+                let server = (!is_trusted).then_some(server);
                 let connect = part!(
                     node,
                     step,

@@ -118,7 +118,7 @@ pub(super) struct Candidates<'a, P> {
 impl<'a, P: Peer> Candidates<'a, P> {
     pub(super) fn new(view: &'a View<P>, backed_off: &'a BackedOff<P>, people: &'a People<P>, owner: Reach) -> Self {
         let fitting = view.relays.iter().filter(|relay| owner.can_connect(relay)).count();
-        let owner = Some(owner).filter(|_| fitting > 0 && fitting < view.relays.len());
+        let owner = (fitting > 0 && fitting < view.relays.len()).then_some(owner);
         let obstructed = &backed_off.obstructed;
         let strict = Self {
             view,

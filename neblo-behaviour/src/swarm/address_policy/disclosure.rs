@@ -93,6 +93,6 @@ impl Facts {
             Some(_) if is_v6 => self.may_tell(&mapping.host.into()),
             Some(hosts) => !hosts.is_empty(),
         };
-        Some(mapping).filter(|_| is_allowed)
+        is_allowed.then_some(mapping)
     }
 }

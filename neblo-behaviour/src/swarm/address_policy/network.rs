@@ -177,7 +177,7 @@ impl Network {
         };
         let has_other_address = interface.addresses.iter().any(|other| other.ip.is_ipv4() && other.ip != source);
         let is_ipsec = address.prefix_len == 32 && has_other_address && has_own_route(true) && has_own_route(false);
-        Some(source).filter(|_| is_ipsec)
+        is_ipsec.then_some(source)
     }
 
     /// Returns the VPN that carries this node's traffic to the internet. It is a guess, and only makes the node silent or warns its user.
@@ -196,7 +196,7 @@ impl Network {
         let overrides_default = !others.is_empty() && (uplink.is_ppp || own.is_empty());
         let is_rerouted = overrides_default && is_routed && !is_providers && !is_loopback;
         let is_vpn = uplink.looks_like_tunnel() || is_rerouted || self.find_ipsec_source() == Some(source);
-        Some(uplink).filter(|_| is_vpn)
+        is_vpn.then_some(uplink)
     }
 
     /// Whether a VPN carries the traffic, and this own address is not one of the VPN's.

@@ -119,7 +119,7 @@ impl Behaviour {
         }
         let is_established = state.link.is_established();
         if state.is_connected() {
-            self.inputs.extend(Some(Input::ConnectionLost(peer)).filter(|_| is_established));
+            self.inputs.extend(is_established.then_some(Input::ConnectionLost(peer)));
             self.check_missing_frames(peer);
             return self.use_connections(peer);
         }

@@ -245,7 +245,7 @@ impl Behaviour {
         let report = match end {
             LinkEnd::GivenUp => return,
             LinkEnd::NoRoom if !is_established => return self.inputs.push_back(Input::NoRoom(peer)),
-            _ if !is_established => return self.unreachable.extend(Some(peer).filter(|_| is_requested)),
+            _ if !is_established => return self.unreachable.extend(is_requested.then_some(peer)),
             LinkEnd::Closed => Input::Disconnected(peer),
             LinkEnd::Restarted => Input::Restarted(peer),
             LinkEnd::Reset => Input::Command(Command::EndLink { peer }),

@@ -93,7 +93,7 @@ impl Copies {
             return Err(NodeProblem::usage(format!("{} are too little to keep anything", human(size)))
                 .advise("name a size with its unit, such as 200GB"));
         }
-        self.check_size(size, Some(&target).filter(|_| !is_current))?;
+        self.check_size(size, (!is_current).then_some(&target))?;
         let elsewhere = Some(target.0.clone()).filter(|path| *path != self.data_dir.join(FOLDER));
         let (settings, leftovers) = (KeeperSettings { size, elsewhere }, self.place().leftovers.clone());
         if is_current {

@@ -176,7 +176,7 @@ impl Record {
     }
 
     pub(crate) fn explain_waiting_edits(&self) -> Option<&'static str> {
-        Some(EDITS_WAIT).filter(|_| self.has_waiting_edits)
+        self.has_waiting_edits.then_some(EDITS_WAIT)
     }
 
     /// Tells why keepers lack it, or why it has no new version.

@@ -26,7 +26,7 @@ fn find_close(state: &PeerState, connection: &Connection) -> Option<Time> {
     let after_release = connection.released_at.map(|released_at| released_at + CLOSE_AFTER);
     let is_new = state.parted_at.since(connection.opened_at) < NEW_FOR;
     let after_parting = state.parted_at + if is_new { CLOSE_AFTER } else { CLOSE_OLD_AFTER };
-    after_release.or(Some(after_parting).filter(|_| state.is_parting())).filter(|_| connection.is_own)
+    after_release.or(state.is_parting().then_some(after_parting)).filter(|_| connection.is_own)
 }
 
 impl Behaviour {

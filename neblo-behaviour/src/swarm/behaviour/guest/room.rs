@@ -140,7 +140,7 @@ impl Behaviour {
         let rank = |(peer, state): (&PeerId, &PeerState)| {
             let need = needs.get(peer).copied().unwrap_or(Need::Spare);
             // Old links with paths stay, so that the paths of others come to rest.
-            let newest_first = Reverse(Some(state.connected_at).filter(|_| need == Need::Relay));
+            let newest_first = Reverse((need == Need::Relay).then_some(state.connected_at));
             (need, state.has_streams(), newest_first, state.connected_at, *peer)
         };
         let kept = self.peers.iter().filter(|(_, state)| state.is_kept() && is_settled(state));

@@ -71,7 +71,7 @@ impl Setup {
 
     /// Returns the same, or what peers say. A single liar cannot keep this node out, because any other peer overrules it.
     pub(in crate::swarm::behaviour) fn find_likely_fault(&self) -> Option<Failure> {
-        let by_peers = Some(OTHER_KEY).filter(|_| self.identity == Identity::Contradicted);
+        let by_peers = (self.identity == Identity::Contradicted).then_some(OTHER_KEY);
         self.fault.or(by_peers).map(Failure::Invalid)
     }
 

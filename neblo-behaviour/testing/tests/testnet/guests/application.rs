@@ -1,5 +1,7 @@
 //! An ordinary libp2p application with limits, gossipsub and relays. NEBLO may be its guest.
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards events that cannot occur")]
+
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;

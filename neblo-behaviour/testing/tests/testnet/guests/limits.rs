@@ -6,8 +6,7 @@ use super::*;
 
 /// The first node leads, and has no limit.
 async fn start_limited(net: &Testnet, count: usize, limit: u32, gossips: bool) -> Vec<Application> {
-    let options =
-        |number| Options { max_connections: Some(limit).filter(|_| number > 0), gossips, ..Options::default() };
+    let options = |number| Options { max_connections: (number > 0).then_some(limit), gossips, ..Options::default() };
     start_network(net, count, options).await
 }
 

@@ -24,7 +24,7 @@ fn create_snapshot() -> Snapshot {
         predecessor: Some((number + 2) % 3),
         successors: vec![(number + 1) % 3, (number + 2) % 3],
         lists: vec![MemberList { subgroup, members: members.to_vec(), ..MemberList::default() }],
-        leads: Some(subgroup).filter(|_| members[0] == number),
+        leads: (members[0] == number).then_some(subgroup),
         catalogue: [(SUBGROUPS[0], "file".to_owned())].into(),
         catalogue_state: CatalogueState::Whole,
         removals: ["removal".to_owned()].into(),

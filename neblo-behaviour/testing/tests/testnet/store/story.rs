@@ -234,9 +234,8 @@ impl Story<'_> {
         list_links().for_each(|(one, other)| self.net.cut(one, other));
         let far_store = &self.network.programs[near.len()].store;
         let putting = async {
-            for number in 0.. {
-                let _may_fail =
-                    self.values.put(far_store, Some(number % FIRST_VALUES).filter(|_| number % 2 == 0)).await;
+            for number in 0..=usize::MAX {
+                let _may_fail = self.values.put(far_store, (number % 2 == 0).then_some(number % FIRST_VALUES)).await;
                 self.net.advance(5 * SECOND).await;
             }
         };
@@ -314,7 +313,7 @@ async fn use_store(
 ) {
     loop {
         let (updated, _) = choose(&mut rng, held);
-        let putting = values.put(&store, Some(updated).filter(|_| rng.random()));
+        let putting = values.put(&store, rng.random().then_some(updated));
         let numbers: Vec<usize> = (0..4).map(|_| choose(&mut rng, held).0).collect();
         let read = async |number: usize| {
             let (_, confirmed) = values.versions.borrow()[number];
