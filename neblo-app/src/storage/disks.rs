@@ -148,6 +148,14 @@ impl Disks {
         Disk(Some(DriveOfFile { file: file.to_owned(), drive, threads: threads.handle().clone() }))
     }
 
+    /// Lets the drive of a folder hang, or answer again. A test cannot mount a drive that does so.
+    #[cfg(test)]
+    pub(crate) fn set_silent(&self, folder: &Path, is_silent: bool) {
+        let mut known = self.known.lock();
+        let drive = known.entry(folder.to_owned()).or_insert_with(|| Drive::new(folder.to_owned(), self.clock.clone()));
+        drive.state.send_replace(if is_silent { State::Silent } else { State::Answers });
+    }
+
     fn find_mount(&self, file: &Path) -> Option<PathBuf> {
         let mut mounts = self.mounts.lock();
         let (_, mounts) = match mounts.take().filter(|(since, _)| self.clock.elapsed(*since) < LIST_FOR) {

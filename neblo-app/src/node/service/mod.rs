@@ -136,6 +136,11 @@ impl Service {
         self.node.save_catalogue().await;
     }
 
+    #[cfg(test)]
+    pub(crate) fn disks(&self) -> &crate::storage::disks::Disks {
+        &self.node.disks
+    }
+
     /// Limits the download rate until the next start.
     pub fn limit_downloads(&self, rate: Option<u64>) {
         self.rates.download.set_rate(rate);

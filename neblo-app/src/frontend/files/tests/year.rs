@@ -14,7 +14,7 @@ use neblo_fuzz::Tally;
 use self::checker::Rule::{self, *};
 
 /// How often each rule must apply for one seed.
-const LEAST: [(Rule, usize); 12] = [
+const LEAST: [(Rule, usize); 13] = [
     (PublishingSucceedsInCalmTimes, 1),
     (UnpublishingIsConfirmedInCalmTimes, 1),
     (NothingAppearsBecauseItsPublisherHasJoined, 1),
@@ -27,6 +27,7 @@ const LEAST: [(Rule, usize); 12] = [
     (ADamagedRecordIsHeldBack, 1),
     (NoAlbumIsLost, 1),
     (NoAdoptedFileIsLost, 1),
+    (NoVersionLosesItsLastCopy, 1),
 ];
 
 fn check_seeds(seeds: Range<u64>, days: u64) {

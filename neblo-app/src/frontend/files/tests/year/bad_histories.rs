@@ -30,6 +30,7 @@ fn create_album(rule: Rule) -> (Choices, Vec<Fact>) {
         ADamagedRecordIsHeldBack => (plain, vec![Damaged { is_held_back: false }]),
         NoAlbumIsLost => (plain, vec![Settled { is_listed: true }, Fetched { files: list_files(1), dated_files: 0 }]),
         NoAdoptedFileIsLost => (plain, vec![Saved(list_files(2)), Saved(list_files(1))]),
+        NoVersionLosesItsLastCopy => (plain, vec![Surveyed(list_files(2)), Surveyed(list_files(1))]),
     }
 }
 

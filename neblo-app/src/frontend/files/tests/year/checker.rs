@@ -21,6 +21,7 @@ pub(super) enum Rule {
     ADamagedRecordIsHeldBack,
     NoAlbumIsLost,
     NoAdoptedFileIsLost,
+    NoVersionLosesItsLastCopy,
 }
 
 pub(super) type FileNames = BTreeSet<String>;
@@ -71,6 +72,10 @@ pub(super) enum Fact {
     },
     /// A keeper that has adopted it has saved these files.
     Saved(FileNames),
+    /// Some disk has these of the files that its publisher has neither deleted nor edited.
+    Surveyed(FileNames),
+    /// An accident has destroyed some of its publisher's files.
+    Destroyed,
     /// All have met for some batches.
     Settled {
         is_listed: bool,
@@ -121,6 +126,8 @@ struct Album<'a> {
     /// Whether a keeper lists a copy in this session.
     is_kept: bool,
     adopted: Option<&'a FileNames>,
+    /// The files of the last survey, unless the story has deleted any since.
+    surveyed: Option<&'a FileNames>,
     is_settled: bool,
 }
 
@@ -133,15 +140,16 @@ impl<'a> Album<'a> {
     /// Takes in a fact. Returns the rule that applies to it, and whether that holds.
     fn judge(&mut self, time: u64, fact: &'a Fact) -> Option<(Rule, bool)> {
         let is_gone = self.gone_at.is_some_and(|gone_at| gone_at <= time);
-        if matches!(fact, Fact::Published { .. } | Fact::Changed | Fact::Unpublished { .. }) {
+        if matches!(fact, Fact::Published { .. } | Fact::Changed | Fact::Destroyed | Fact::Unpublished { .. }) {
             self.joined_at = None;
+            self.surveyed = None;
         }
         match fact {
             Fact::Published { files, is_calm } => {
                 self.files = files.as_ref().or(self.files);
                 return is_calm.then_some((Rule::PublishingSucceedsInCalmTimes, files.is_some()));
             }
-            Fact::Changed => self.files = None,
+            Fact::Changed | Fact::Destroyed => self.files = None,
             Fact::UnpublishedCalmly { is_confirmed } => {
                 return Some((Rule::UnpublishingIsConfirmedInCalmTimes, *is_confirmed));
             }
@@ -184,6 +192,9 @@ impl<'a> Album<'a> {
             Fact::Damaged { is_held_back } => return Some((Rule::ADamagedRecordIsHeldBack, *is_held_back)),
             Fact::Saved(files) => {
                 return Some((Rule::NoAdoptedFileIsLost, files.is_superset(self.adopted.replace(files)?)));
+            }
+            Fact::Surveyed(files) => {
+                return Some((Rule::NoVersionLosesItsLastCopy, files.is_superset(self.surveyed.replace(files)?)));
             }
             Fact::Settled { is_listed } => {
                 self.is_settled = true;

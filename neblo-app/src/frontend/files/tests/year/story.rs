@@ -1,5 +1,7 @@
 //! Lets six people use their nodes for some months, and writes down what they see.
 
+mod accidents;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -12,9 +14,12 @@ use super::super::*;
 use super::checker::{Choices, Fact, History};
 use crate::{
     formats::metadata::Metadata,
-    model::{AdoptRequest, KeepRequest, KeptCause, PublishEvent, PublishOptions, SaveCopyRequest, UnpublishOptions},
+    model::{
+        AdoptRequest, DraftFile, KeepRequest, KeptCause, PublishEvent, PublishOptions, SaveCopyRequest,
+        UnpublishOptions,
+    },
     node::Service,
-    storage::index::KeepingRow,
+    storage::{content::find_root, index::KeepingRow},
 };
 
 const DAY: u64 = 86_400;
@@ -39,6 +44,8 @@ enum Way {
     AtOnce,
     WithoutCopies,
     Later,
+    /// On the page, so that the node has the only copy.
+    Dropped,
 }
 
 /// An album, as its users remember it.
@@ -48,6 +55,10 @@ struct Album {
     link: String,
     is_for_later: bool,
     files: BTreeSet<String>,
+    /// The hashes of those that its publisher has neither deleted nor edited.
+    hashes: BTreeMap<String, [u8; 32]>,
+    /// Whether its publisher has dropped it on the page, and deleted her own files.
+    is_dropped: bool,
     /// Whether its files are those of its link.
     is_current: bool,
     is_unpublished: bool,
@@ -61,6 +72,10 @@ struct Year<'a> {
     net: &'a Testnet,
     rng: StdRng,
     dir: PathBuf,
+    /// A folder on a drive that has no id. The last publisher has her albums there.
+    drive_without_id: PathBuf,
+    /// The paths by which the nodes open their data directories.
+    data_dirs: Vec<PathBuf>,
     machines: Vec<Machine>,
     codes: Vec<String>,
     nodes: BTreeMap<usize, Files>,
@@ -104,7 +119,12 @@ impl Year<'_> {
     }
 
     fn locate_data(&self, node: usize) -> PathBuf {
-        self.dir.join(format!("node-{node}"))
+        self.data_dirs[node].clone()
+    }
+
+    fn locate_album(&self, name: &str) -> PathBuf {
+        let is_on_drive_without_id = self.albums[name].publisher == PUBLISHERS.end - 1;
+        if is_on_drive_without_id { self.drive_without_id.join(name) } else { self.dir.join(name) }
     }
 
     async fn start(&mut self, node: usize, clock_error: i64) {
@@ -155,6 +175,7 @@ impl Year<'_> {
         self.net
             .wait_until(async || (0..PUBLISHERS.end).all(|node| DataDir::open(&self.locate_data(node)).is_ok()))
             .await;
+        self.survey();
         self.skipped += time.saturating_sub(self.now());
     }
 
@@ -176,15 +197,16 @@ impl Year<'_> {
     }
 
     fn write_file(&mut self, name: &str, file: &str) {
-        let (path, number) = (self.dir.join(name).join(file), self.count("a written file"));
-        fs::create_dir_all(self.dir.join(name)).unwrap();
+        let (path, number) = (self.locate_album(name).join(file), self.count("a written file"));
+        self.albums.get_mut(name).unwrap().hashes.remove(file);
+        fs::create_dir_all(self.locate_album(name)).unwrap();
         fs::write(&path, "x".repeat(number)).unwrap();
         let date = UNIX_EPOCH + Duration::from_secs(FILE_DATE);
         fs::File::options().write(true).open(path).unwrap().set_modified(date).unwrap();
     }
 
     async fn publish(&mut self, name: &str, options: PublishOptions) {
-        let path = self.dir.join(name);
+        let path = self.locate_album(name);
         let (events, mut lines) = tokio::sync::mpsc::channel(1_000);
         // The user agrees to weak anonymity only if the node needs that.
         let allow_weak = self.nodes.len() < ENOUGH_MEMBERS;
@@ -192,7 +214,18 @@ impl Year<'_> {
         let has_right_clock = self.wrong_clock != Some(self.albums[name].publisher);
         let is_calm = !allow_weak && has_right_clock && (has_keeper || !self.albums[name].is_for_later);
         let options = PublishOptions { path: path.display().to_string(), allow_weak, ..options };
-        let result = self.service(self.albums[name].publisher).publications.publish(options, events).await;
+        let publications = self.service(self.albums[name].publisher).publications;
+        let result = if self.albums[name].is_dropped {
+            let draft = publications.begin_draft(name).await.unwrap();
+            for file in list_names(&path) {
+                let bytes = fs::read(path.join(&file)).unwrap().into();
+                let file = DraftFile { path: format!("{name}/{file}"), modified: Some(FILE_DATE * 1_000) };
+                publications.add_all_to_draft(draft, vec![(file, bytes)]).await.unwrap();
+            }
+            publications.publish_draft(draft, options, events).await
+        } else {
+            publications.publish(options, events).await
+        };
         println!("{}: publish {name}: {result:?}", self.now());
         let album = self.albums.get_mut(name).unwrap();
         let mut files = None;
@@ -200,6 +233,8 @@ impl Year<'_> {
             if let PublishEvent::Published(published) = event {
                 album.link = published.link;
                 album.files = list_names(&path);
+                album.hashes =
+                    album.files.iter().map(|file| (file.clone(), find_root(&path.join(file)).unwrap())).collect();
                 album.is_current = true;
                 files = Some(album.files.clone());
             }
@@ -208,7 +243,7 @@ impl Year<'_> {
         self.note(name, Fact::Published { files, is_calm });
     }
 
-    async fn publish_first_version(&mut self, name: &str, publisher: usize, options: PublishOptions) {
+    async fn publish_first_version(&mut self, name: &str, options: PublishOptions) {
         let is_for_later = options.later == Some(true);
         let choices = Choices {
             batch: is_for_later.then(|| BatchSchedule::default().find_next(self.now())),
@@ -216,12 +251,13 @@ impl Year<'_> {
             forbids_copies: options.no_copies || options.unlisted,
         };
         self.history.insert(name.to_owned(), (choices, Vec::new()));
-        self.albums.insert(name.to_owned(), Album { publisher, is_for_later, ..Album::default() });
+        self.albums.get_mut(name).unwrap().is_for_later = is_for_later;
         self.publish(name, options).await;
     }
 
     async fn create_album(&mut self, publisher: usize, way: Way) -> String {
         let name = format!("album{}", self.count("an album"));
+        self.albums.insert(name.clone(), Album { publisher, is_dropped: way == Way::Dropped, ..Album::default() });
         ["a.txt", "b.txt", "c.txt"].into_iter().for_each(|file| self.write_file(&name, file));
         let options = PublishOptions {
             later: (way == Way::Later).then_some(true),
@@ -229,7 +265,10 @@ impl Year<'_> {
             no_dates: self.rng.random(),
             ..PublishOptions::default()
         };
-        self.publish_first_version(&name, publisher, options).await;
+        self.publish_first_version(&name, options).await;
+        if way == Way::Dropped {
+            fs::remove_dir_all(self.locate_album(&name)).unwrap();
+        }
         name
     }
 
@@ -253,8 +292,9 @@ impl Year<'_> {
     async fn share_film(&mut self, publisher: usize) {
         let number = self.count("a film");
         let name = format!("film{number}");
+        self.albums.insert(name.clone(), Album { publisher, ..Album::default() });
         self.write_file(&name, "a.txt");
-        fs::write(self.dir.join(&name).join("film"), name.repeat(100_000)).unwrap();
+        fs::write(self.locate_album(&name).join("film"), name.repeat(100_000)).unwrap();
         let options = PublishOptions {
             later: (number % 4 == 2).then_some(true),
             no_copies: number % 4 == 3,
@@ -262,7 +302,7 @@ impl Year<'_> {
             no_dates: true,
             ..PublishOptions::default()
         };
-        self.publish_first_version(&name, publisher, options).await;
+        self.publish_first_version(&name, options).await;
         if self.albums[&name].is_unpublished {
             return;
         }
@@ -314,13 +354,14 @@ impl Year<'_> {
 
     /// Edits a file and deletes another, or deletes all. Half of the time, a new version follows.
     async fn change(&mut self, name: &str) {
-        let folder = self.dir.join(name);
+        let folder = self.locate_album(name);
         let deleted = ["b.txt", "c.txt"][self.rng.random_range(0..2)];
         self.note(name, Fact::Changed);
         self.albums.get_mut(name).unwrap().is_current = false;
         self.write_file(name, "a.txt");
         let _is_gone =
             if self.rng.random_bool(0.3) { fs::remove_dir_all(&folder) } else { fs::remove_file(folder.join(deleted)) };
+        self.albums.get_mut(name).unwrap().hashes.retain(|file, _| folder.join(file).exists());
         println!("{}: {name} has {:?}", self.now(), list_names(&folder));
         self.service(self.albums[name].publisher).publications.check_publications().await;
         if folder.exists() && self.rng.random() {
@@ -429,6 +470,7 @@ impl Year<'_> {
         let batch = BatchSchedule::default().find_next(soonest);
         let start = if self.rng.random_bool(0.6) { batch - 20 } else { soonest };
         self.sleep_until(start).await;
+        self.cause_accident();
         let wrong = self.rng.random_range(1..20);
         let mut online = vec![WATCHER];
         for node in 1..PUBLISHERS.end {
@@ -453,6 +495,7 @@ impl Year<'_> {
         for _ in 0..3 {
             self.act().await;
         }
+        self.hang_drive().await;
     }
 
     /// All meet for three batches. Each publisher once comes early and trusts a small circle, which ends her waits at once.
@@ -509,6 +552,7 @@ impl Year<'_> {
             }
             self.albums.get_mut(&name).unwrap().is_spared = true;
         }
+        self.prepare_accidents().await;
     }
 }
 
@@ -517,9 +561,12 @@ pub(super) async fn play(net: &Testnet, days: u64) -> History {
     // A node searches three levels above a deleted folder. The machine's other files must not change the story.
     let dir = root.path().join("1").join("2").join("3");
     fs::create_dir_all(&dir).unwrap();
+    let in_memory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
     let mut year = Year {
         net,
         rng: StdRng::seed_from_u64(net.seed()),
+        drive_without_id: in_memory.path().join("1").join("2").join("3"),
+        data_dirs: (0..PUBLISHERS.end).map(|node| dir.join(format!("node-{node}"))).collect(),
         dir,
         machines: Vec::new(),
         codes: Vec::new(),
@@ -537,5 +584,6 @@ pub(super) async fn play(net: &Testnet, days: u64) -> History {
         year.play_session().await;
     }
     year.settle().await;
+    year.survey();
     year.history
 }
