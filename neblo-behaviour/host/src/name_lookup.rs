@@ -179,7 +179,7 @@ mod tests {
                 let name = message.queries[0].name().clone();
                 let list = lists.iter().find(|(of, _)| name.to_string() == *of);
                 for text in list.into_iter().flat_map(|(_, texts)| texts) {
-                    let text = RData::TXT(TXT::try_new(vec![text.clone()]).unwrap());
+                    let text = RData::TXT(TXT::try_new(std::iter::once(text.as_bytes())).unwrap());
                     message.add_answer(Record::from_rdata(name.clone(), 60, text));
                 }
                 server.send_to(&message.to_vec().unwrap(), client).await.unwrap();

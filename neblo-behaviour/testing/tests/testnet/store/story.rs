@@ -313,7 +313,7 @@ async fn use_store(
 ) {
     loop {
         let (updated, _) = choose(&mut rng, held);
-        let putting = values.put(&store, rng.random().then_some(updated));
+        let putting = values.put(&store, rng.random::<bool>().then_some(updated));
         let numbers: Vec<usize> = (0..4).map(|_| choose(&mut rng, held).0).collect();
         let read = async |number: usize| {
             let (_, confirmed) = values.versions.borrow()[number];
