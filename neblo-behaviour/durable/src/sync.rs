@@ -49,7 +49,13 @@ pub fn sync_all_below(folder: &Path) -> io::Result<()> {
     // Syncing the whole disk once is faster than syncing each file.
     #[cfg(target_os = "linux")]
     {
-        File::open(folder).map_or(Ok(()), |folder| accept_unsupported(rustix::fs::syncfs(folder).map_err(Into::into)))
+        const FUSE_SUPER_MAGIC: rustix::fs::FsWord = 0x6573_5546;
+        let Ok(opened) = File::open(folder) else { return Ok(()) };
+        // Linux does not pass that on to the program behind a FUSE drive.
+        if rustix::fs::fstatfs(&opened).is_ok_and(|drive| drive.f_type == FUSE_SUPER_MAGIC) {
+            return sync_each_below(folder);
+        }
+        accept_unsupported(rustix::fs::syncfs(opened).map_err(Into::into))
     }
     // macOS may return from that before the data are written. On Windows, only an administrator may do it.
     #[cfg(not(target_os = "linux"))]
@@ -58,7 +64,6 @@ pub fn sync_all_below(folder: &Path) -> io::Result<()> {
     }
 }
 
-#[cfg(any(test, not(target_os = "linux")))]
 fn sync_each_below(folder: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(folder).into_iter().flatten() {
         let entry = entry?;
