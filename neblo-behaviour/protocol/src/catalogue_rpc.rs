@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::address::OverlayAddr;
 use crate::codec::{Blob, List, choice, record, standalone};
-use crate::context::{Contact, Peer};
+use crate::context::{Contact, Peer, is_clock_corrected};
 use crate::interface::ShelfRow;
 use crate::seal::{Keys, signed};
 
@@ -43,6 +43,13 @@ record! {
 }
 
 impl<P: Peer> ShelfHead<P> {
+    /// Returns whether it takes the place of a head that is known at the time `unix`. Versions follow their leader's clock.
+    pub(crate) fn replaces(&self, known: &Self, unix: u64) -> bool {
+        known.leader != self.leader
+            || known.version < self.version
+            || is_clock_corrected(known.version >> 16, self.version >> 16, unix)
+    }
+
     /// Returns whether the named leader signed it.
     pub fn is_valid(&self, keys: &dyn Keys<P>) -> bool {
         // Addresses would only make each member's copy larger.

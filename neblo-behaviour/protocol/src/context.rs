@@ -238,6 +238,19 @@ pub(crate) fn shuffle<T>(rng: &mut dyn Rng, items: &mut [T]) {
     }
 }
 
+/// Most seconds by which a right clock is ahead of another one.
+///
+/// Tuned by hand: it covers a wrong time zone. With years, one proof of work would last for years.
+pub(crate) const MAX_CLOCK_DIFFERENCE: u64 = 14 * 3600;
+
+/// Returns whether a peer's clock was far ahead at the time `earlier`, and is right again at `later`. Both are its own readings.
+///
+/// Numbers that follow the clock then go back. Those from the wrong time must not hold up the new ones until that time comes.
+pub(crate) fn is_clock_corrected(earlier: u64, later: u64, unix: u64) -> bool {
+    let latest = unix.saturating_add(MAX_CLOCK_DIFFERENCE);
+    earlier > latest && later <= latest
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

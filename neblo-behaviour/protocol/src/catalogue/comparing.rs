@@ -96,7 +96,7 @@ impl<P: Peer> Catalogue<P> {
 
     /// Takes the head of a third leader from a neighbour's answer.
     pub(super) fn on_compared_head(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, head: ShelfHead<P>) {
-        if !self.comparisons.awaits(ctx.now, from) || self.is_outdated(&head) {
+        if !self.comparisons.awaits(ctx.now, from) || self.is_outdated(&head, ctx.unix) {
             return;
         }
         let is_admitted = self.leading.as_mut().is_some_and(|leading| leading.admit_news(ctx.now, from, &head));

@@ -225,7 +225,7 @@ impl<P: Peer> Catalogue<P> {
     pub fn on_multicast(&mut self, ctx: &mut CatalogueCtx<'_, P>, bytes: &[u8]) -> Verdict {
         let Ok(CatalogueMessage::News(news)) = CatalogueMessage::<P>::from_bytes(bytes) else { return Verdict::Reject };
         let head = &news.head;
-        let is_outdated = self.is_outdated(head);
+        let is_outdated = self.is_outdated(head, ctx.unix);
         let Some(leading) = self.leading.as_mut().filter(|_| !is_outdated) else { return Verdict::Ignore };
         if !head.is_valid(ctx.keys) {
             return Verdict::Reject;
@@ -242,9 +242,9 @@ impl<P: Peer> Catalogue<P> {
     }
 
     /// Returns whether this node has the same head of that leader, or a later one.
-    pub(super) fn is_outdated(&self, head: &ShelfHead<P>) -> bool {
+    pub(super) fn is_outdated(&self, head: &ShelfHead<P>, unix: u64) -> bool {
         let latest = self.shards.get(&head.subgroup).and_then(|shard| shard.head.as_ref());
-        latest.is_some_and(|latest| latest.leader == head.leader && latest.version >= head.version)
+        latest.is_some_and(|latest| !head.replaces(latest, unix))
     }
 
     /// Compares the shards with the known leaders soon, because one of them has come, gone or changed.

@@ -106,7 +106,7 @@ impl<P: Peer> Catalogue<P> {
             None => self.following.as_ref().is_some_and(|following| following.leader.peer == from),
         };
         if is_trusted && news.head.is_valid(ctx.keys) {
-            if self.comparisons.awaits(ctx.now, from) && !self.is_outdated(&news.head) {
+            if self.comparisons.awaits(ctx.now, from) && !self.is_outdated(&news.head, ctx.unix) {
                 pass_on_head(ctx, news.head.clone());
             }
             self.accept_news(ctx, news);
@@ -121,7 +121,7 @@ impl<P: Peer> Catalogue<P> {
             return;
         }
         let latest = self.shards.get(&subgroup).and_then(|shard| shard.head.as_ref());
-        if latest.is_none_or(|latest| latest.leader != head.leader || latest.version < head.version) {
+        if latest.is_none_or(|latest| head.replaces(latest, ctx.unix)) {
             self.set_head(ctx, head.clone());
         }
         let is_answer = !pages.is_empty() && self.requests.take_for_pages(subgroup);

@@ -204,7 +204,8 @@ impl<P: Peer> Client<P> {
     /// Announces and renews what is due, and schedules the next check.
     pub(super) fn announce_due(&mut self, ctx: &mut ClientCtx<'_, P>) {
         let today = day_at(ctx.unix);
-        if std::mem::replace(&mut self.last_day, today) != today {
+        // After a jump, the date may be wrong, and nobody would announce them again. The leader declines them until the next midnight.
+        if std::mem::replace(&mut self.last_day, today).checked_add(1) == Some(today) {
             self.publications.remove_expired(today);
         }
         while self.unanswered.first_key_value().is_some_and(|(_, sent)| sent.at + ANSWERED_WITHIN <= ctx.now) {

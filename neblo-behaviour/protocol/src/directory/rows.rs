@@ -14,7 +14,7 @@ use super::{CopiedRow, Directory, DirectoryCtx, DirectoryEvent, ReturnPath, send
 use crate::address::OverlayAddr;
 use crate::circle::Party;
 use crate::codec::{Blob, List};
-use crate::context::{Contact, Peer, Time, below};
+use crate::context::{Contact, Peer, Time, below, is_clock_corrected};
 use crate::hashing::{finish, hasher};
 use crate::interface::{Event, Hit, MAX_PUBLICATION, ShelfRow, day_at};
 use crate::leader_rpc::{Announce, Announced, Declined, LeaderReply, PathEnd, Renew, Renewed, Withdraw};
@@ -144,6 +144,15 @@ impl<P: Peer> Row<P> {
         other.take_if(|other| other.return_path.end == return_path.end);
         *path = Some(PublisherPath { return_path, broken: None, request });
         !is_unchanged && !is_spare
+    }
+
+    /// Lets this request count although earlier ones had higher numbers, if their clock was wrong. In a circle, numbers follow the clock.
+    fn forget_wrong_numbers(&mut self, request: u64, unix: u64) {
+        for path in self.paths.iter_mut().flatten() {
+            if self.lingers && is_clock_corrected(path.request >> 24, request >> 24, unix) {
+                path.request = 0;
+            }
+        }
     }
 
     fn mark_broken(&mut self, now: Time, end: PathEnd<P>) {
@@ -305,6 +314,7 @@ impl<P: Peer> Rows<P> {
             self.quota.take(last, len);
             row.charged_relay = last;
         }
+        row.forget_wrong_numbers(renew.request, ctx.unix);
         Some(row.record_request(ctx.now, return_path, renew.request, renew.second))
     }
 
@@ -362,6 +372,7 @@ impl<P: Peer> Directory<P> {
             until: draw_end(ctx, self.row_lifetime),
             lingers: ctx.paths.people().is_circle(),
         };
+        row.forget_wrong_numbers(announce.request, ctx.unix);
         let moved = row.record_request(ctx.now, from, announce.request, announce.second);
         self.rows.put(number, row);
         self.sealed.remove(&number);
@@ -480,6 +491,18 @@ mod tests {
         row.mark_broken(Time(1), return_path(7, 70).end);
         assert_eq!(last_relays(&row), [8]);
         assert!(row.has_working_path());
+    }
+
+    #[test]
+    fn a_request_from_a_wrong_clock_holds_up_no_later_one() {
+        let unix = 1_800_000_000;
+        for (ahead, last_relay) in [(60, 7), (365 * 86_400, 8)] {
+            let mut row = Row { lingers: true, ..row() };
+            row.record_request(Time(0), return_path(7, 70), (unix + ahead) << 24, false);
+            row.forget_wrong_numbers(unix << 24, unix);
+            row.record_request(Time(0), return_path(8, 80), unix << 24, false);
+            assert_eq!(last_relays(&row), [last_relay]);
+        }
     }
 
     #[test]

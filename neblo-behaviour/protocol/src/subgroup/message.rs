@@ -4,7 +4,7 @@ use crate::address::OverlayAddr;
 use crate::circle::{Pass, Removal};
 use crate::codec::{Blob, List, Shared, choice, digest_of, record, standalone};
 pub use crate::config::Resources;
-use crate::context::{Contact, Peer};
+use crate::context::{Contact, MAX_CLOCK_DIFFERENCE, Peer};
 use crate::cost::{JoinCost, STATEMENT_LASTS, week_of};
 use crate::hashing::{finish, hasher};
 use crate::line_rpc::LineMessage;
@@ -20,10 +20,6 @@ pub const MAX_PASSES_AT_ONCE: usize = 32;
 const MAX_ADDRESSES: usize = 4;
 /// Longest transport address in a statement, in bytes.
 const MAX_ADDRESS_LEN: usize = 64;
-/// Allowed clock difference, in seconds, for the expiry of a statement.
-///
-/// Tuned by hand: it covers a wrong time zone. With years, one proof of work would last for years.
-const MAX_CLOCK_DIFFERENCE: u64 = 14 * 3600;
 
 record! {
     /// A member's signed statement about itself (design D9).

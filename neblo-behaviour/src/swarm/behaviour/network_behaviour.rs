@@ -179,14 +179,20 @@ impl Behaviour {
         self.watchers.is_stale = true;
         let mut outputs = std::mem::take(&mut self.outputs);
         let now = self.timers.now();
-        let unix = self.time.unix(now, self.shared.clock.unix_seconds(), &self.held);
-        self.shared.clock_ahead.store(self.time.ahead(), Ordering::Relaxed);
+        let unix = self.read_network_time(now);
         self.node.process(now, unix, &mut self.rng, input, &mut outputs);
         self.send_position();
         for output in outputs.drain(..) {
             self.execute(output);
         }
         self.outputs = outputs;
+    }
+
+    /// Returns the network's time, and tells the handles how far it is ahead.
+    fn read_network_time(&mut self, now: Time) -> u64 {
+        let unix = self.time.unix(now, self.shared.clock.unix_seconds(), &self.held);
+        self.shared.clock_ahead.store(self.time.ahead(), Ordering::Relaxed);
+        unix
     }
 
     /// Turns expired timers into inputs of the node.
@@ -241,9 +247,10 @@ impl Behaviour {
     }
 
     fn on_woken(&mut self, slept: Duration) {
-        tracing::info!("the machine slept for {} s, or its clock was set forward: connecting again", slept.as_secs());
+        tracing::info!("the machine slept for {} s, or its clock was set: connecting again", slept.as_secs());
         self.sleeps = self.sleeps.saturating_add(1);
         self.watchers.record_sleep(slept, &self.shared.clock);
+        self.read_network_time(self.timers.now());
         self.end_links_after_sleep();
     }
 

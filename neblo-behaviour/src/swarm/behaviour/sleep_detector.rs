@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::swarm::clock::Clock;
 
 /// Pause after which other nodes have declared this one dead. Tuned by hand: they do so within about ten seconds.
-/// Setting the clock forward looks the same, and costs only new connections.
+/// Setting the clock counts the same, in either direction. That costs only new connections, whose Hellos tell the network's time again.
 const ASLEEP: Duration = Duration::from_secs(20);
 /// Interval at which a node with peers looks at the clocks. Tuned by hand: its user notices no such delay after opening a laptop.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -43,17 +43,19 @@ impl SleepDetector {
         self.wall -= time;
     }
 
-    /// Returns the time since the last call if the node has not run meanwhile.
+    /// Returns the time since the last call if the node has not run meanwhile. A clock that was set back counts as the shortest sleep.
     pub(super) fn check(&mut self, clock: &Clock) -> Option<Duration> {
         self.check_at(clock.now(), clock.system_time())
     }
 
     fn check_at(&mut self, awake: Instant, wall: SystemTime) -> Option<Duration> {
+        let is_set_back = self.wall.duration_since(wall).is_ok_and(|step| step >= ASLEEP);
         // A clock that was set back shows no passed time.
         let by_wall = wall.duration_since(self.wall).unwrap_or_default();
         let by_timers = awake.saturating_duration_since(self.awake);
         // A node without peers may have had nothing to do. Then only a difference between the clocks shows a sleep.
         let passed = if self.is_watching { by_wall.max(by_timers) } else { by_wall.saturating_sub(by_timers) };
+        let passed = if is_set_back && self.is_watching { passed.max(ASLEEP) } else { passed };
         (self.awake, self.wall) = (awake, wall);
         (passed >= ASLEEP).then_some(passed)
     }
@@ -74,7 +76,7 @@ mod tests {
         assert_eq!(detector.check_at(awake + 2 * second, wall + hour), Some(hour - second));
         assert_eq!(detector.check_at(awake + 3 * second, wall + hour + second), None);
         // The clock was set back, then the process was stopped.
-        assert_eq!(detector.check_at(awake + 4 * second, wall), None);
+        assert_eq!(detector.check_at(awake + 4 * second, wall), Some(ASLEEP));
         assert_eq!(detector.check_at(awake + 4 * second + hour, wall), Some(hour));
     }
 
