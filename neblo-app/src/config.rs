@@ -3,6 +3,7 @@
 mod file;
 mod ipfs;
 mod memory;
+mod mistakes;
 mod released;
 pub(crate) mod settings;
 
@@ -16,14 +17,13 @@ use serde::{Deserialize, Serialize};
 use crate::{
     formats::{
         codes::address::{self, check_announce},
-        pasted::is_stray,
         units::Cap,
     },
     problem::{Code, Problem},
 };
 
-use self::ipfs::Ipfs;
 pub use self::released::{Config, Limits, Paths};
+use self::{ipfs::Ipfs, mistakes::explain_error};
 pub use crate::formats::codes::address::{bootstrap_peer, check_listen};
 pub use crate::formats::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
 pub use neblo_host::address::default_listen;
@@ -326,47 +326,6 @@ pub(crate) fn check_interface(name: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-fn explain_error(text: &str, path: &Path, error: &toml::de::Error) -> Problem {
-    Problem::usage(format!("config {}: {}", path.display(), error.to_string().trim_end())).hint(next_step(text, error))
-}
-
-/// Suggests how to fix an error in a config file.
-fn next_step(text: &str, error: &toml::de::Error) -> &'static str {
-    let there = error.span().and_then(|span| text.get(span)).unwrap_or_default();
-    let message = error.message();
-    let unknown = message.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
-    if let Some(place) = unknown.and_then(find_place) {
-        place
-    } else if there.contains(['\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}', '\u{201e}', '\u{ab}', '\u{bb}']) {
-        "use straight quotes there: \""
-    } else if there.chars().any(|c| !c.is_ascii() && is_stray(c)) {
-        "a character there looks like a space or like nothing: delete it, and type a space"
-    } else if message.ends_with("expected a sequence") {
-        "put it into brackets: [\"...\"]"
-    } else if message.ends_with("expected a string") {
-        "put it into quotes: \"...\""
-    } else if message.starts_with("invalid type: string") {
-        "write it without quotes"
-    } else {
-        "correct that line, or delete it to use the default"
-    }
-}
-
-/// Tells where a setting belongs that is in the wrong part of the file.
-fn find_place(name: &str) -> Option<&'static str> {
-    let all = toml::Value::try_from(Settings::default()).ok()?;
-    let is_in = |part: &str| all.get(part).is_some_and(|part| part.get(name).is_some());
-    match name {
-        "meet" => Some("move it below a line `[ipfs]`"),
-        _ if is_in("limits") => Some("move it below a line `[limits]`"),
-        _ if is_in("paths") => Some("move it below a line `[paths]`"),
-        _ if name == "interface" || all.get(name).is_some() => {
-            Some("move it to the top, above the first line in brackets")
-        }
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -481,6 +440,29 @@ mod tests {
             assert_eq!(problem.code, Code::Usage, "{text}");
             assert!(problem.message.contains(says), "{text}: {}", problem.message);
             assert!(problem.hint.is_some(), "{text}");
+        }
+    }
+
+    #[test]
+    fn no_mistake_prints_the_secret() {
+        let secret = "a4dqobyha5dqobyhb6dqobyhc7";
+        let (first, second) = secret.split_at(13);
+        for text in [
+            format!("secret = \u{201c}{secret}\u{201d}"),
+            format!("secret = {secret}"),
+            format!("secret = \"{first} {second}\""),
+            format!("secret = \"{first}\n{second}\""),
+            format!("secrte = \"{secret}\""),
+            format!("secret =\n{secret}"),
+            format!("{secret} = 1"),
+            format!("lan = \"{secret}\""),
+            format!("lan = true secret = \"{secret}\""),
+            format!("lan = true\rsecret = \"{secret}\"\r"),
+            format!("[paths]\nsecret = \"{secret}\""),
+            format!("secret = \"{secret}\"\nsecret = \"{secret}\""),
+        ] {
+            let said = parse(&text).unwrap_err().to_string();
+            assert!(said.contains("line ") && !said.contains(first) && !said.contains(second), "{text}: {said}");
         }
     }
 

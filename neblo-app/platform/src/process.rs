@@ -2,18 +2,42 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// Returns the path that this program had at its start. After an upgrade, Linux would report that path as deleted.
+/// Returns the path by which this program was started. After an upgrade, the new release is there.
+///
+/// Homebrew, Nix and Stow keep each release in a folder of its own, and point a link to it. This returns the link.
 pub fn find_program() -> io::Result<PathBuf> {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    match PROGRAM.get() {
-        Some(program) => Ok(program.clone()),
-        None => std::env::current_exe().map(|program| PROGRAM.get_or_init(|| program).clone()),
+    if let Some(program) = PROGRAM.get() {
+        return Ok(program.clone());
     }
+    let file = std::env::current_exe()?;
+    let typed = std::env::args_os().next().unwrap_or_default();
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    let program = find_typed_path(Path::new(&typed), &folders, &file).unwrap_or(file);
+    Ok(PROGRAM.get_or_init(|| program).clone())
+}
+
+/// Finds the absolute path that a `typed` command stands for, if that leads to `file`. A bare name is in one of the `folders`.
+fn find_typed_path(typed: &Path, folders: &OsStr, file: &Path) -> Option<PathBuf> {
+    let candidates = if typed.components().count() > 1 {
+        vec![typed.to_owned()]
+    } else {
+        std::env::split_paths(folders).map(|folder| folder.join(typed)).collect()
+    };
+    let file = dunce::canonicalize(file).ok()?;
+    let mut paths = candidates.into_iter().filter_map(|path| std::path::absolute(path).ok());
+    paths.find(|path| is_lasting(path) && dunce::canonicalize(path).is_ok_and(|target| target == file))
+}
+
+/// Whether a path means the same to a later process, which knows nothing of this one's folder and descriptors.
+fn is_lasting(path: &Path) -> bool {
+    let has_detour = path.components().any(|part| part == Component::ParentDir);
+    !has_detour && !path.starts_with("/proc") && !path.starts_with("/dev/fd")
 }
 
 /// Whether systemd runs this process as a service.
@@ -85,10 +109,13 @@ pub fn limit_self(memory: u64, processor_time: Duration) {
 }
 
 /// Starts a process that outlives this one and its terminal. It must call [`leave_terminal`].
+///
+/// It gets neither the working directory nor, on Unix, the descriptors of this one. They would keep a drive mounted, or a lock held.
 pub fn start_detached(command: &mut Command) -> io::Result<Child> {
     #[cfg(unix)]
     {
-        command.spawn()
+        close_fds::set_fds_cloexec_threadsafe(3, &[]);
+        command.current_dir("/").spawn()
     }
     #[cfg(windows)]
     {
@@ -96,6 +123,9 @@ pub fn start_detached(command: &mut Command) -> io::Result<Child> {
         use windows_sys::Win32::System::Threading::{
             CREATE_BREAKAWAY_FROM_JOB, CREATE_NEW_PROCESS_GROUP, DETACHED_PROCESS,
         };
+        if let Some(windows) = std::env::var_os("SystemRoot") {
+            command.current_dir(windows);
+        }
         let detached = DETACHED_PROCESS | CREATE_NEW_PROCESS_GROUP;
         // Some terminals end all processes of their job. Some of those let no process leave it.
         let outside_job = command.creation_flags(detached | CREATE_BREAKAWAY_FROM_JOB).spawn();
@@ -145,10 +175,10 @@ pub fn has_crashed(status: ExitStatus) -> bool {
         let signal = std::os::unix::process::ExitStatusExt::signal(&status);
         faults.into_iter().any(|fault| signal == Some(fault.as_raw()))
     };
-    // Windows reports an exception as a negative exit code.
+    // Windows reports an exception as a negative exit code. But `Stop-Process` ends a process with -1.
     #[cfg(windows)]
     let is_fault =
-        status.code().is_some_and(|code| code < 0 && code != windows_sys::Win32::Foundation::STATUS_CONTROL_C_EXIT);
+        status.code().is_some_and(|code| code < -1 && code != windows_sys::Win32::Foundation::STATUS_CONTROL_C_EXIT);
     is_fault || status.code() == Some(PANIC_EXIT.into())
 }
 
@@ -174,6 +204,17 @@ pub fn report_ready() {
     let _without_manager = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
 }
 
+/// Asks the service manager to wait this long for the program's end, whatever its unit says. Only systemd takes that.
+pub fn ask_for_time(time: Duration) {
+    #[cfg(unix)]
+    {
+        let microseconds = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
+        let _without_manager = sd_notify::notify(&[sd_notify::NotifyState::ExtendTimeoutUsec(microseconds)]);
+    }
+    #[cfg(windows)]
+    let _has_no_manager = time;
+}
+
 /// Runs `main` in a process that is set up as on Unix. Call it first.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     let _fails_again_when_needed = find_program();
@@ -186,4 +227,35 @@ pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
         }
     }
     main()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn the_link_to_the_program_is_found_and_no_other_file_of_its_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let [release, other, link] = ["release", "other", "bin"].map(|name| {
+            std::fs::create_dir(dir.path().join(name)).unwrap();
+            dir.path().join(name).join("neblo")
+        });
+        std::fs::write(&release, "").unwrap();
+        std::fs::write(&other, "").unwrap();
+        std::os::unix::fs::symlink(&release, &link).unwrap();
+        let folders = std::env::join_paths(["other", "bin"].map(|name| dir.path().join(name))).unwrap();
+        assert_eq!(find_typed_path(Path::new("neblo"), &folders, &release).as_ref(), Some(&link));
+        assert_eq!(find_typed_path(&link, OsStr::new(""), &release).as_ref(), Some(&link));
+        assert_eq!(find_typed_path(&other, &folders, &release), None);
+        assert_eq!(find_typed_path(&dir.path().join("other/../bin/neblo"), &folders, &release), None);
+    }
+
+    #[cfg(windows)]
+    #[test]
+    fn an_exception_is_a_crash_and_a_kill_is_none() {
+        use std::os::windows::process::ExitStatusExt;
+        assert!(has_crashed(ExitStatus::from_raw(0xc000_0005)));
+        assert!(!has_crashed(ExitStatus::from_raw(u32::MAX)));
+    }
 }

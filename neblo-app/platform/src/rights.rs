@@ -126,6 +126,20 @@ pub fn check_writable(folder: &Path) -> io::Result<()> {
     keep_refusal(asked)
 }
 
+/// Fails if this process may not change the file or folder. If the system cannot tell, it may.
+///
+/// On Unix, it does not open the file, because closing that would end SQLite's locks on it.
+pub fn check_changeable(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        return check_writable(path);
+    }
+    #[cfg(unix)]
+    let asked = rustix::fs::access(path, rustix::fs::Access::WRITE_OK).map_err(io::Error::from);
+    #[cfg(windows)]
+    let asked = crate::win32::open_with(path, windows_sys::Win32::Storage::FileSystem::FILE_WRITE_DATA).map(drop);
+    keep_refusal(asked)
+}
+
 /// Fails if this process may not read the file or folder. If the system cannot tell, it may.
 pub fn check_readable(path: &Path) -> io::Result<()> {
     #[cfg(unix)]

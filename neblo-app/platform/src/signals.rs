@@ -1,7 +1,10 @@
 //! Requests to end the program: Ctrl-C, `kill`, the closing of its terminal, and the end of the user's session.
 
 use std::io;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
 
 #[cfg(unix)]
 mod unix;
@@ -14,6 +17,23 @@ use windows::{Hangup, Interrupt};
 
 /// Signals within this time count as one.
 const REPEATED_WITHIN: Duration = Duration::from_secs(1);
+
+/// Longest time that an orderly end takes. Whoever waits for one should allow it.
+pub const ENDS_WITHIN: Duration = Duration::from_secs(90);
+
+/// Whether the input that [`end_with_input`] watches has ended.
+static HAS_INPUT_ENDED: LazyLock<watch::Sender<bool>> = LazyLock::new(watch::Sender::default);
+
+/// Lets the end of standard input count as a first signal, from now on. A parent that holds that pipe thus ends this process in order,
+/// on each system, and even if it is killed.
+pub fn end_with_input() -> io::Result<()> {
+    let mut input = crate::stdio::take_input()?;
+    std::thread::Builder::new().name("neblo-parent".into()).spawn(move || {
+        let _is_broken = io::copy(&mut input, &mut io::sink());
+        HAS_INPUT_ENDED.send_replace(true);
+    })?;
+    Ok(())
+}
 
 /// Receives these signals. They no longer kill the process. But Windows ends it five seconds after a hangup.
 #[derive(Debug)]
@@ -41,7 +61,9 @@ impl Signals {
                 None => std::future::pending().await,
             }
         };
+        let mut has_input_ended = HAS_INPUT_ENDED.subscribe();
         tokio::select! {
+            _ = has_input_ended.wait_for(|has_ended| *has_ended) => {}
             () = self.interrupt.wait() => {}
             () = hangup => {}
         }

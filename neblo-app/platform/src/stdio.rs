@@ -16,6 +16,18 @@ pub fn open(stream: &impl Stream) -> io::Result<File> {
     borrowed.try_clone_to_owned().map(File::from)
 }
 
+/// Takes standard input for a thread that waits on it.
+pub(crate) fn take_input() -> io::Result<File> {
+    let input = open(&io::stdin())?;
+    // On Windows, a read that waits holds up each other use of its pipe, even the question whether that is a terminal.
+    #[cfg(windows)]
+    {
+        use filedescriptor::{FileDescriptor, StdioDescriptor};
+        FileDescriptor::redirect_stdio(&File::open("NUL")?, StdioDescriptor::Stdin).map_err(io::Error::other)?;
+    }
+    Ok(input)
+}
+
 /// Whether a write failed because the reader of a pipe has stopped.
 pub fn is_reader_gone(error: &io::Error) -> bool {
     #[cfg(windows)]

@@ -1,9 +1,11 @@
 //! Reads the text of a settings file, as editors on any system save it.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::problem::{Code, Problem};
+use neblo_platform::shell::suggest_taking_back;
+
+use crate::problem::Problem;
 
 /// Reads a settings file. `None` if it does not exist.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, Problem> {
@@ -13,9 +15,26 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>, Problem> {
                 .hint("save it again from an editor, as UTF-8")
         }),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Problem::new(Code::Failed, format!("cannot read config {}: {error}", path.display()))
-            .hint("check the path and that you may read the file")),
+        Err(error) => {
+            let problem = Problem::failed(format!("cannot read config {}: {error}", path.display()));
+            Err(problem.hint(advise(path, &error)))
+        }
     }
+}
+
+/// Says what helps if the system refuses a settings file.
+pub(super) fn advise(path: &Path, error: &io::Error) -> String {
+    if error.kind() != ErrorKind::PermissionDenied {
+        return "check the path, and that its disk can be written and has room".to_owned();
+    }
+    // The folder of a file from `--config` may be the system's.
+    let data_dir = path.parent().filter(|folder| is_data_dir(folder));
+    suggest_taking_back("neblo", data_dir.unwrap_or(path))
+}
+
+/// Each data directory has a lock. If this user cannot even look for that, the folder itself is in the way.
+fn is_data_dir(dir: &Path) -> bool {
+    dir.join("lock").try_exists().unwrap_or(true)
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte-order mark, which some editors write.

@@ -9,7 +9,11 @@ use serde::Deserialize;
 use toml_edit::{Array, DocumentMut, Item, Table, Value};
 
 use crate::{
-    config::{Policy, Settings, file::read},
+    config::{
+        Policy, Settings,
+        file::{advise, read},
+        mistakes::describe_mistake,
+    },
     formats::network::NetworkSecret,
     problem::Problem,
 };
@@ -88,7 +92,8 @@ fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(),
     // Refuses to change an invalid file.
     Settings::parse(&before, path)?;
     let after = change_text(&before, change).map_err(|error| {
-        Problem::usage(format!("config {}: {error}", path.display())).hint("correct the file, then try again")
+        let mistake = describe_mistake(&before.replace("\r\n", "\n"), error.span(), error.message());
+        Problem::usage(format!("config {}: {mistake}", path.display())).hint("correct the file, then try again")
     })?;
     if after == before {
         return Ok(());
@@ -96,8 +101,7 @@ fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(),
     // A symbolic link stays.
     let target = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     replace_file(&target, after.as_bytes()).map_err(|error| {
-        Problem::failed(format!("cannot save the settings in {}: {error}", path.display()))
-            .hint("check that you may write there and that the disk has room")
+        Problem::failed(format!("cannot save the settings in {}: {error}", path.display())).hint(advise(path, &error))
     })
 }
 

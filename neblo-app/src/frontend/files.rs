@@ -291,7 +291,9 @@ impl Files {
         &self.node
     }
 
-    /// Leaves the network and stops the node, within some seconds.
+    /// Leaves the network and stops the node, usually within some seconds.
+    ///
+    /// It first waits about a minute at most, until keepers have confirmed what was unpublished.
     pub async fn leave(self) {
         self.node.leave().await;
     }

@@ -101,6 +101,9 @@ pub(crate) struct CommandStatus {
     /// Why the node can decode no photo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) decoder_fault: Option<String>,
+    /// Why the node cannot use the files of its data directory, with the remedy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) disk_trouble: Option<String>,
     /// A lack of places at relays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) places: Option<String>,

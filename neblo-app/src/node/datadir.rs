@@ -12,14 +12,16 @@ use neblo_host::SavedState;
 use neblo_platform::{
     file_id::{identify, read_own_time},
     removals::RemovalWatch,
-    shell::suggest_taking_back,
 };
 
 use super::integrity::{IDENTITY_FILE, advise_on_identity, open_database};
 use super::persisted::{PersistedState, Remembered};
 use crate::{
     problem::Problem,
-    storage::store::{DataDirLock, LockError, Store, StoreError},
+    storage::{
+        own_files,
+        store::{DataDirLock, LockError, Store, StoreError},
+    },
     tasks,
 };
 
@@ -48,8 +50,9 @@ impl DataDir {
     /// Does the same for a node that takes all time and timers from `clock`.
     pub(crate) fn open_with_clock(path: &Path, clock: Clock) -> Result<Self, Problem> {
         let lock = DataDirLock::acquire(path).map_err(|error| explain(path, &error))?;
+        own_files::check_files(path)?;
         let store = open_database(path, || Store::open_with_clock(path, clock))?;
-        let persisted = PersistedState::open(store.clone()).map_err(|error| Problem::failed(error.to_string()))?;
+        let persisted = PersistedState::open(store.clone())?;
         Ok(Self { persisted, store, lock })
     }
 
@@ -110,11 +113,11 @@ impl DataDir {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let key = Keypair::generate_ed25519();
                 let bytes = key.to_protobuf_encoding().map_err(|error| failed(&error))?;
-                replace_file(&path, &bytes).map_err(|error| failed(&error))?;
+                replace_file(&path, &bytes).map_err(|error| own_files::explain(self.path(), &path, &error))?;
                 self.detect_copy();
                 Ok(key)
             }
-            Err(error) => Err(failed(&error)),
+            Err(error) => Err(own_files::explain(self.path(), &path, &error)),
         }
     }
 
@@ -159,6 +162,24 @@ impl DataDir {
         self.persisted.flush()
     }
 
+    /// Saves all that is left, and makes the database's file whole by itself. Blocks on the disk.
+    pub(super) fn complete_database(&self) -> Result<(), StoreError> {
+        // The file at its path may belong to the next node.
+        if !self.store.is_in_place() {
+            return Ok(());
+        }
+        let flushed = self.flush_memory();
+        self.store.end_run().and(flushed)
+    }
+
+    /// Tells why the node cannot use its own files, with the remedy. Blocks on the disk.
+    pub(super) fn find_trouble(&self) -> Option<String> {
+        match own_files::check_files(self.path()) {
+            Ok(()) => self.store.find_write_failure(),
+            Err(problem) => Some(format!("{}; {}", problem.message, problem.hint.unwrap_or_default())),
+        }
+    }
+
     /// Remembers an address of a member of `network`.
     pub fn remember_peer(&self, network: &str, address: Multiaddr) {
         self.remember(|remembered| {
@@ -172,10 +193,7 @@ impl DataDir {
 fn explain(path: &Path, error: &LockError) -> Problem {
     let problem = Problem::usage(error.to_string());
     match error {
-        // The folder exists, but this user may not write to it. Somebody has probably run `sudo neblo up`.
-        LockError::Unusable { source, .. } if source.kind() == ErrorKind::PermissionDenied && path.exists() => {
-            problem.hint(suggest_taking_back("neblo", path))
-        }
+        LockError::Unusable { source, .. } if path.is_dir() => problem.hint(own_files::advise(path, source)),
         _ => problem,
     }
 }

@@ -7,7 +7,10 @@ use std::path::Path;
 use crate::{
     config::{CONFIG_FILE, Settings},
     problem::Problem,
-    storage::store::{self, Store, StoreError},
+    storage::{
+        own_files,
+        store::{self, Store, StoreError},
+    },
 };
 
 /// Name of the file with the node's key. The first start creates it.
@@ -19,6 +22,8 @@ pub(super) const LOST_DATABASE: &str = "lost database";
 /// Database setting that is set if the settings file had any text at the last start.
 const HAD_SETTINGS: &str = "had settings";
 
+/// The database may be several files, which belong together.
+const RESTORE_DATABASE: &str = "restore all files neblo.sqlite* from one backup";
 /// How a node gets back into its circle without a backup.
 const JOIN_AGAIN: &str = "a member needs a new code: neblo join CODE. A founder needs the recovery text: neblo recover";
 
@@ -30,7 +35,7 @@ pub(super) fn open_database(dir: &Path, open: impl FnOnce() -> Result<Store, Sto
     if was_used && is_empty(&path) {
         return Err(Problem::failed(format!("the database {} is empty, although a node has used it", path.display()))
             .hint(format!(
-                "restore it from a backup. Without one, move it away, and publish your files again. In a circle, {JOIN_AGAIN}"
+                "{RESTORE_DATABASE}. Without one, move them away, and publish your files again. In a circle, {JOIN_AGAIN}"
             )));
     }
     let is_lost = was_used && !path.exists();
@@ -63,6 +68,7 @@ pub(crate) fn check_settings(dir: &Path, store: &Store, settings: &Settings) -> 
 /// Compares all three before a node starts, and records what the next start compares.
 pub(super) fn check_start(dir: &Path, store: &Store, settings: &Settings) -> Result<(), Problem> {
     check_settings(dir, store, settings)?;
+    own_files::check_folders(dir)?;
     if is_set(store, LOST_DATABASE)? {
         let file = store.path().display();
         if settings.secret.is_some() && dir.join(IDENTITY_FILE).exists() {
@@ -70,7 +76,7 @@ pub(super) fn check_start(dir: &Path, store: &Store, settings: &Settings) -> Res
                 "the database {file} was lost, and with it this node's place in its circle"
             ))
             .hint(format!(
-                "restore it from a backup. Without one, {JOIN_AGAIN}. If your network has no codes, move {} away",
+                "{RESTORE_DATABASE}. Without one, {JOIN_AGAIN}. If your network has no codes, move {} away",
                 dir.join(IDENTITY_FILE).display()
             )));
         }
@@ -81,7 +87,7 @@ pub(super) fn check_start(dir: &Path, store: &Store, settings: &Settings) -> Res
     if has_settings != is_set(store, HAD_SETTINGS)? {
         store.set_setting(HAD_SETTINGS, if has_settings { "yes" } else { "" }).map_err(explain)?;
     }
-    Ok(())
+    store.begin_run().map_err(explain)
 }
 
 /// Says how to get on after the identity was damaged.

@@ -140,13 +140,20 @@ impl Node {
         &self.handle
     }
 
-    /// Leaves ring and subgroup and stops, within seven seconds.
+    /// Leaves ring and subgroup and stops. Each orderly end comes here.
+    ///
+    /// It takes up to seven seconds, and about a minute more while keepers have not confirmed what the user has taken back or deleted.
     pub async fn leave(self) {
+        self.service.prepare_to_end().await;
         self.service.end_tunnels().await;
         self.net.host().unsubscribe().await;
         self.service.stop().await;
         self.net.host().close().await;
-        // Dropping the node stops the other tasks.
+        self.tasks.iter().for_each(AbortHandle::abort);
+        let data = self.data.clone();
+        if let Ok(Err(error)) = tasks::spawn_blocking(move || data.complete_database()).await {
+            tracing::warn!(target: "neblo", %error, "cannot move the database's log into its file");
+        }
     }
 
     /// Stops at once, like a crash: all sockets close and no peer is told.

@@ -12,7 +12,13 @@ use neblo_host::SavedState;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::storage::store::{Store, StoreError};
+use crate::{
+    problem::Problem,
+    storage::{
+        protections::Protections,
+        store::{Store, StoreError},
+    },
+};
 
 /// Database setting that stores [`Remembered`].
 const REMEMBERED: &str = "network";
@@ -161,12 +167,32 @@ fn save(store: &Store, state: &Mutex<State>, written: &Mutex<State>) -> Result<(
     let mut written = written.lock();
     let now = state.lock().clone();
     if now != *written {
+        protect(store, &now);
         let remembered = serde_json::to_string(&now.remembered).map_err(|_| store.row_error("setting"))?;
         let disclosed = serde_json::to_string(&now.disclosed).map_err(|_| store.row_error("setting"))?;
         store.set_settings(&[(REMEMBERED, &remembered), (DISCLOSED, &disclosed)])?;
         *written = now;
     }
     Ok(())
+}
+
+/// Repeats outside the database where the node needs a VPN. After a failure, the next save or start tries again.
+fn protect(store: &Store, state: &State) {
+    let networks = state.disclosed.iter().filter(|(_, disclosed)| disclosed.needs_vpn);
+    let networks: Vec<_> = networks.map(|(network, _)| network.clone()).collect();
+    if !networks.is_empty()
+        && store.is_in_place()
+        && let Err(problem) = Protections::change(store.folder(), |saved| saved.needs_vpn.extend(networks))
+    {
+        tracing::warn!(target: "neblo", %problem, "only the database knows that this node needs a VPN");
+    }
+}
+
+fn load(store: &Store) -> Result<State, StoreError> {
+    let remembered =
+        store.read_json_setting(REMEMBERED, "its first relays, and who is removed until a member tells it")?;
+    let disclosed = store.read_json_setting(DISCLOSED, "the addresses in its codes")?;
+    Ok(State { remembered: remembered.unwrap_or_default(), disclosed: disclosed.unwrap_or_default() })
 }
 
 impl Drop for PersistedState {
@@ -182,12 +208,13 @@ impl Drop for PersistedState {
 
 impl PersistedState {
     /// Loads the state, or starts an empty one if it cannot be parsed.
-    pub(super) fn open(store: Store) -> Result<Self, StoreError> {
-        let remembered =
-            store.read_json_setting(REMEMBERED, "its first relays, and who is removed until a member tells it")?;
-        let disclosed = store.read_json_setting(DISCLOSED, "whether it needs a VPN, and the addresses in its codes")?;
-        let state = State { remembered: remembered.unwrap_or_default(), disclosed: disclosed.unwrap_or_default() };
+    pub(super) fn open(store: Store) -> Result<Self, Problem> {
+        let mut state = load(&store).map_err(|error| Problem::failed(error.to_string()))?;
         let written = Arc::new(Mutex::new(state.clone()));
+        for network in Protections::read(store.folder())?.needs_vpn {
+            state.disclosed.entry(network).or_default().needs_vpn = true;
+        }
+        protect(&store, &state);
         Ok(Self { store, state: Arc::new(Mutex::new(state)), written, writer: Mutex::default() })
     }
 
@@ -225,6 +252,25 @@ impl PersistedState {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_need_for_a_vpn_outlasts_a_lost_database() {
+        for is_from_earlier_release in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Store::open(dir.path()).unwrap();
+            if is_from_earlier_release {
+                store.set_setting(DISCLOSED, r#"{"club":{"needs_vpn":true}}"#).unwrap();
+            }
+            let persisted = PersistedState::open(store).unwrap();
+            let mut saved = SavedState::default();
+            saved.needs_vpn = true;
+            persisted.change(|state| state.write_host("club", &saved));
+            drop(persisted);
+            std::fs::remove_file(dir.path().join(crate::storage::store::FILE_NAME)).unwrap();
+            let state = PersistedState::open(Store::open(dir.path()).unwrap()).unwrap().now();
+            assert!(state.read_host("club").needs_vpn && !state.read_host("other").needs_vpn);
+        }
+    }
 
     #[test]
     fn the_state_of_the_host_survives_and_stays_in_its_network() {

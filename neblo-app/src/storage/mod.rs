@@ -5,6 +5,8 @@ pub(crate) mod disks;
 pub mod index;
 pub(crate) mod kept_files;
 mod locked_file;
+pub(crate) mod own_files;
+pub(crate) mod protections;
 pub mod store;
 pub(crate) mod thumbnails;
 pub(crate) mod traces;

@@ -1,13 +1,15 @@
 //! Tests that a node in the background starts again after a crash, and only then. A service must end a loop of crashes too.
 
 use std::fs;
+use std::os::unix::{fs::symlink, net::UnixDatagram};
+use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde_json::Value;
 use tempfile::{TempDir, tempdir};
 
-use crate::harness::{Finished, Node, Signal, finish, neblo, run, wait_until};
+use crate::harness::{Finished, HANG_LIMIT, Node, Signal, finish, neblo, run, wait_until};
 
 const SOON: Duration = Duration::from_secs(30);
 const STATE: usize = 0;
@@ -95,6 +97,54 @@ fn a_killed_node_stays_off_and_can_be_started_at_once() {
     assert!(!node.wait_for_refusal("was killed").contains("starts again"));
 }
 
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it reads /proc")]
+fn a_node_ends_in_order_with_its_supervisor() {
+    let node = BackgroundNode::start();
+    for signal in [Signal::Terminate, Signal::HangUp, Signal::Interrupt, Signal::Kill] {
+        node.up();
+        let process = node.read_process_id().to_string();
+        let supervisor = read_stat(&process, PARENT).unwrap();
+        signal.send_to(supervisor.parse().unwrap());
+        wait_until(SOON, "both end", || (!is_alive(&process) && !is_alive(&supervisor)).then_some(()));
+        assert!(!node.0.path().join("neblo.sock").exists(), "{signal:?}");
+        let log = node.0.path().join("neblo.sqlite-wal").metadata();
+        assert_eq!(log.map_or(0, |log| log.len()), 0, "{signal:?}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it reads /proc")]
+fn a_node_holds_nothing_of_its_starter_and_finds_its_relative_paths() {
+    let (node, folder) = (BackgroundNode(tempdir().unwrap()), tempdir().unwrap());
+    fs::write(folder.path().join("mine.toml"), "network = \"mine\"\n").unwrap();
+    symlink(node.0.path(), folder.path().join("data")).unwrap();
+    let up = r#"exec "$0" up --background --data-dir data --config mine.toml --listen /ip4/127.0.0.1/tcp/0 7>job.lock"#;
+    let started = Command::new("sh").args(["-c", up, env!("CARGO_BIN_EXE_neblo")]).current_dir(&folder).output();
+    finish(started.unwrap()).expect(0);
+    assert_eq!(node.run(&["status", "--json"]).expect(0).json()[0]["network"], "mine");
+    let process = node.read_process_id().to_string();
+    for process in [read_stat(&process, PARENT).unwrap(), process] {
+        let descriptors = fs::read_dir(format!("/proc/{process}/fd")).unwrap().map(|entry| entry.unwrap().path());
+        let links = descriptors.chain([format!("/proc/{process}/cwd").into()]);
+        let held: Vec<_> = links.filter_map(|link| link.read_link().ok()).collect();
+        assert!(!held.iter().any(|path| path.starts_with(&folder)), "{held:?}");
+    }
+}
+
+#[test]
+fn a_crashed_node_returns_through_the_link_that_has_started_it_or_says_why_not() {
+    setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).unwrap();
+    let (node, folder) = (BackgroundNode(tempdir().unwrap()), tempdir().unwrap());
+    let link = folder.path().join("neblo");
+    symlink(env!("CARGO_BIN_EXE_neblo"), &link).unwrap();
+    let up = ["up", "--background", "--listen", "/ip4/127.0.0.1/tcp/0", "--data-dir"];
+    finish(Command::new(&link).args(up).arg(node.0.path()).output().unwrap()).expect(0);
+    fs::remove_file(&link).unwrap();
+    Signal::Abort.send_to(node.read_process_id());
+    assert!(node.wait_for_refusal("cannot start again").contains(link.to_str().unwrap()));
+}
+
 /// The test takes the part of the service manager, which is known by a variable.
 #[test]
 fn a_service_names_its_crashes_and_stays_off_after_the_fifth() {
@@ -127,5 +177,23 @@ fn a_service_names_its_crashes_and_stays_off_after_the_fifth() {
         run["boot_id"] = "an earlier boot".into();
         fs::write(&marker, run.to_string()).unwrap();
         assert!(start().status()["last_crash"].is_null());
+    }
+}
+
+#[test]
+fn a_node_asks_systemd_for_the_time_to_end_in_order() {
+    let dir = tempdir().unwrap();
+    let socket = dir.path().join("manager");
+    let manager = UnixDatagram::bind(&socket).unwrap();
+    manager.set_read_timeout(Some(HANG_LIMIT)).unwrap();
+    let mut command = neblo();
+    command.env("NOTIFY_SOCKET", socket);
+    let node =
+        Node::start_with(command, dir.path(), &["--listen", "/ip4/127.0.0.1/tcp/0"], |mut command| command.spawn());
+    node.signal(Signal::Terminate);
+    for expected in ["READY=1", "EXTEND_TIMEOUT_USEC=90000000"] {
+        let mut message = [0; 64];
+        let len = manager.recv(&mut message).unwrap();
+        assert_eq!(str::from_utf8(&message[..len]).unwrap().trim(), expected);
     }
 }

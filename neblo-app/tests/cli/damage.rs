@@ -1,12 +1,17 @@
 //! Tests that a damaged file in the data directory is named, and that the way back works.
 
 use std::fs;
+use std::os::unix::{
+    fs::{PermissionsExt, chown},
+    process::CommandExt,
+};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use tempfile::tempdir;
 
-use crate::harness::{Finished, run, wait_until};
+use crate::harness::{Finished, finish, run, wait_until};
 
 const LISTEN: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 
@@ -104,4 +109,49 @@ fn emptied_settings_of_an_open_network_are_named_too() {
     node.check_refusal(&settings);
     fs::remove_file(&settings).unwrap();
     node.start(&["up"]).expect(0);
+}
+
+/// Root may use any file, so its test runs the node as another user.
+#[test]
+fn a_file_that_the_node_may_not_use_is_named_with_the_remedy() {
+    const NOBODY: u32 = 65_534;
+    let dir = tempdir().unwrap();
+    let (program, data) = (dir.path().join("neblo"), dir.path().join("data"));
+    let is_root = rustix::process::getuid().is_root();
+    // That user may not reach the folder of the build.
+    let built = env!("CARGO_BIN_EXE_neblo");
+    fs::hard_link(built, &program).or_else(|_| fs::copy(built, &program).map(drop)).unwrap();
+    if is_root {
+        chown(dir.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+    }
+    let run = |args: &[&str]| {
+        let mut command = Command::new(&program);
+        if is_root {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        finish(command.args(args).arg("--data-dir").arg(&data).output().unwrap())
+    };
+    let up = [&["up", "--background", "--hide-home"][..], &LISTEN].concat();
+    let set_mode = |file: &Path, mode| fs::set_permissions(file, fs::Permissions::from_mode(mode)).unwrap();
+    let names_remedy = |said: &str, file: &Path| said.contains(file.to_str().unwrap()) && said.contains("chown");
+    let _stops_at_end = Member(data.clone());
+
+    run(&up).expect(0);
+    let log = data.join("neblo.log");
+    set_mode(&log, 0o400);
+    let status = run(&["status"]).expect(0).stdout;
+    assert!(names_remedy(&status, &log), "{status}");
+    set_mode(&log, 0o600);
+    assert!(run(&["status", "--json"]).expect(0).json()[0]["disk_trouble"].is_null());
+    run(&["stop"]).expect(0);
+
+    fs::write(data.join("outboards/tree.obao4"), "").unwrap();
+    for name in ["neblo.toml", "identity", "neblo.sqlite", "neblo.log", "network", "outboards/tree.obao4"] {
+        let file = data.join(name);
+        set_mode(&file, 0o000);
+        let said = run(&up).expect(1).stderr;
+        assert!(names_remedy(&said, &file), "{name}: {said}");
+        set_mode(&file, 0o644);
+    }
+    run(&up).expect(0);
 }

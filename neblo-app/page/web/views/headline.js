@@ -17,6 +17,7 @@ function judge() {
   const toAddress = location.hash !== '#friends' && h('a.button', { href: '#friends' }, texts.address.title);
   const stepActions = { restore_identity: newCode, send_address: toAddress, ask_for_address: toAddress, wait_for_friends: toAddress };
   if (status.circle?.is_removed) return { mood: 'bad', title: status.circle.is_latecomer ? words.closed : words.removed, text: words.removedNext, action: newCode };
+  if (status.disk_trouble) return { mood: 'bad', title: formatSentence(status.disk_trouble) };
   if (status.trouble) return { mood: 'bad', title: formatSentence(status.trouble), text: advice(status.next_step, status.next), action: stepActions[status.next?.step] ?? (!status.ring && newCode) };
   const showCopies = h('a.button', { href: '#settings' }, words.showCopies);
   if (status.keeping?.trouble) return { mood: 'bad', title: words.keeperTrouble, action: showCopies };

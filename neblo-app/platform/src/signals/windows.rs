@@ -6,7 +6,6 @@
 use std::io;
 use std::sync::LazyLock;
 use std::thread;
-use std::time::Duration;
 
 use tokio::signal::windows::{self as console, CtrlBreak, CtrlC, CtrlClose, CtrlShutdown};
 use tokio::sync::watch;
@@ -19,8 +18,6 @@ use winmsg_executor::{
 const WM_CLOSE: u32 = 0x10;
 /// Tells whether the session ends, after all programs were asked.
 const WM_ENDSESSION: u32 = 0x16;
-/// Longest time for which the window keeps the session from ending. The process usually ends much earlier.
-const HOLD_SESSION: Duration = Duration::from_secs(20);
 
 /// Passes on the requests that the window receives. Its first use opens the window.
 static REQUESTS: LazyLock<watch::Sender<()>> = LazyLock::new(|| {
@@ -78,8 +75,8 @@ fn run_window() {
             return None;
         }
         if REQUESTS.send(()).is_ok() && ends_session {
-            // Windows ends the process as soon as this returns.
-            thread::sleep(HOLD_SESSION);
+            // Windows ends the process as soon as this returns. The process usually ends much earlier.
+            thread::sleep(super::ENDS_WITHIN);
         }
         Some(0)
     });

@@ -15,8 +15,8 @@ use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, 
 
 use super::data_dir::{DataDirs, check_settings, claim, find_default_network, is_running, probe_node, read_network};
 use super::{
-    Env, background, crash::cancel_restart, last_start::read_reach_args, service_run::UNDER_LAUNCHD, stop::stop_node,
-    supervisor::LOG_FILE,
+    Env, background, last_start::read_reach_args, log::LOG_FILE, service_run::UNDER_LAUNCHD, stop::stop_node,
+    supervisor::restarts::cancel_restarts,
 };
 use crate::{
     config::{Config, Overrides, Settings},
@@ -155,6 +155,13 @@ impl Autostart {
         self.file.exists()
     }
 
+    /// Lets the file of an earlier release allow the time for an orderly end. launchd reads it at the next login.
+    pub(super) fn allow_launchd_time(&self) -> Result<(), Problem> {
+        let Ok(before) = std::fs::read_to_string(&self.file) else { return Ok(()) };
+        let after = launchd::allow_time(&before);
+        if after == before { Ok(()) } else { save(&self.file, &after) }
+    }
+
     /// Installs or removes the service, and leaves the running node alone. It holds from the next start of the computer on.
     pub(super) fn switch(&self, is_on: bool) -> Result<(), Problem> {
         let Self { unit, file } = self;
@@ -219,7 +226,7 @@ impl Service {
                         .hint("`neblo stop` ends a node that runs without one"));
                 }
                 run_steps(env.out, &(MANAGER.remove)(&file, &unit))?;
-                cancel_restart(&data_dir)?;
+                cancel_restarts(&data_dir);
                 if probe_node(&data_dir).await? {
                     stop_node(&Client::new(&data_dir)).await?;
                 }
@@ -365,6 +372,23 @@ mod tests {
             let edited = edited.replace("\"family\"\n", &format!("\"family\"{option}\n"));
             assert!(edited.contains(option));
             assert_eq!(update(&make_earlier(&edited), &unit), edited);
+        }
+    }
+
+    #[test]
+    fn new_and_earlier_files_allow_the_time_for_an_orderly_end() {
+        let unit = unit("family", true);
+        let seconds = neblo_platform::signals::ENDS_WITHIN.as_secs();
+        let plist_key = format!("  <key>ExitTimeOut</key>\n  <integer>{seconds}</integer>\n");
+        for (Manager { text, update, .. }, now, earlier) in [
+            (systemd::MANAGER, format!("TimeoutStopSec={seconds}\n"), "TimeoutStopSec=30\n"),
+            (launchd::MANAGER, plist_key, ""),
+        ] {
+            let edited = text(&unit).replace("<true/>", "<false/>").replace("RestartSec=10", "RestartSec=99");
+            assert!(edited.contains(&now), "{edited}");
+            assert_eq!(update(&edited.replace(&now, earlier), &unit), edited);
+            let chosen = edited.replace(&now, &now.replace(&seconds.to_string(), "7"));
+            assert_eq!(update(&chosen, &unit), chosen);
         }
     }
 

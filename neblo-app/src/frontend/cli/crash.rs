@@ -1,12 +1,13 @@
 //! The record of a node's last crash. A supervisor or the next run of a service writes it, and commands tell the user.
 
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
-use neblo_durable::{Durability, replace_file_with};
+use neblo_platform::rights::create_private_options;
 use serde::{Deserialize, Serialize};
 
+use super::supervisor::restarts::Supervisor;
 use crate::{
     formats::units::{describe_moment, describe_time},
     problem::{Code, Problem},
@@ -14,6 +15,8 @@ use crate::{
 
 /// The file in the data directory. A node that stops in order deletes it.
 const FILE: &str = "neblo.crash";
+/// Bytes that are reserved for a record: one block of most disks.
+const ROOM: usize = 4_096;
 /// Seconds for which the status of a running node names a crash.
 const SHOWN_FOR: u64 = 7 * 86_400;
 /// Seconds before each restart by a supervisor. After one more crash, the node stays off.
@@ -56,6 +59,9 @@ pub(super) struct Crash {
     pub(super) restart_at: Option<u64>,
     /// The path of its log, or the command that shows it.
     pub(super) log: String,
+    /// The error that has kept the node off after that restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) restart_failure: Option<String>,
 }
 
 pub(super) fn read_unix_time() -> u64 {
@@ -74,11 +80,11 @@ impl Crash {
 
     /// The save is lazy, because a power cut also ends the supervisor.
     pub(super) fn save(&self, data_dir: &Path) -> io::Result<()> {
-        replace_file_with(&data_dir.join(FILE), &serde_json::to_vec(self)?, Durability::Lazy)
+        overwrite(data_dir, serde_json::to_vec(self)?)
     }
 
-    /// A supervisor that was killed, or lost its power, leaves a time that has passed.
-    fn find_seconds_to_restart(&self) -> Option<u64> {
+    fn find_seconds_to_restart(&self, data_dir: &Path) -> Option<u64> {
+        Supervisor::find(data_dir)?;
         self.restart_at?.checked_sub(read_unix_time())
     }
 
@@ -90,15 +96,22 @@ impl Crash {
     }
 }
 
-/// Keeps a supervisor from starting the node again. Returns whether it would have.
-pub(super) fn cancel_restart(data_dir: &Path) -> Result<bool, Problem> {
-    let Some(crash) = Crash::read(data_dir).filter(|crash| crash.restart_at.is_some()) else { return Ok(false) };
-    let is_due = crash.find_seconds_to_restart().is_some();
-    // A full disk still lets it delete the record, which cancels the restart too.
-    let cancelled =
-        Crash { restart_at: None, ..crash }.save(data_dir).or_else(|_| std::fs::remove_file(data_dir.join(FILE)));
-    cancelled.map_err(|error| Problem::failed(format!("cannot write {}: {error}", data_dir.join(FILE).display())))?;
-    Ok(is_due)
+/// Takes the room for a record while the node runs, because it may crash on a full disk. An earlier record stays.
+pub(super) fn reserve_room(data_dir: &Path) {
+    let earlier = std::fs::read(data_dir.join(FILE)).unwrap_or_default();
+    if earlier.len() < ROOM
+        && let Err(error) = overwrite(data_dir, earlier)
+    {
+        tracing::debug!(target: "neblo", %error, "cannot reserve room for the record of a crash");
+    }
+}
+
+/// Writes into the room that the file has already. Spaces fill the rest.
+fn overwrite(data_dir: &Path, mut record: Vec<u8>) -> io::Result<()> {
+    let mut file = create_private_options().write(true).open(data_dir.join(FILE))?;
+    record.resize(record.len().max(ROOM), b' ');
+    file.write_all(&record)?;
+    file.set_len(record.len() as u64)
 }
 
 pub(super) fn forget(data_dir: &Path) {
@@ -111,7 +124,10 @@ pub(super) fn forget(data_dir: &Path) {
 pub(super) fn explain_absence(data_dir: &Path, mut problem: Problem) -> Problem {
     let Some(crash) = Crash::read(data_dir).filter(|_| problem.code == Code::NotRunning) else { return problem };
     problem.message = format!("{}: {}", problem.message, crash.describe());
-    match crash.find_seconds_to_restart() {
+    if let Some(failure) = &crash.restart_failure {
+        problem.message = format!("{}; it cannot start again by itself: {failure}", problem.message);
+    }
+    match crash.find_seconds_to_restart(data_dir) {
         Some(seconds) => problem.hint(format!("wait; it starts again by itself in {}", describe_time(seconds))),
         None => problem,
     }

@@ -16,7 +16,7 @@ use crate::{
     frontend::api::{Client, advise_start, socket_path},
     node::{DataDir, IDENTITY_FILE, integrity},
     problem::{Code, Problem},
-    storage::store::is_locked,
+    storage::{own_files, store::is_locked},
 };
 
 /// The file that names the networks of a directory, one per line. Early versions could use a directory for several.
@@ -159,10 +159,8 @@ pub(super) fn claim(dir: &Path, network: &str) -> Result<(), Problem> {
     }
     // Creates the directory, readable only by its owner, and checks that no node uses it.
     let data = DataDir::open(dir)?;
-    replace_file(&data.path().join(OWNERS_FILE), (owners.join("\n") + "\n").as_bytes()).map_err(|error| {
-        Problem::failed(format!("cannot write to the data directory {}: {error}", dir.display()))
-            .hint("check that you may write there and that the disk has room")
-    })
+    replace_file(&data.path().join(OWNERS_FILE), (owners.join("\n") + "\n").as_bytes())
+        .map_err(|error| own_files::explain(dir, dir, &error))
 }
 
 fn is_free_for(owners: &[String], network: &str) -> bool {

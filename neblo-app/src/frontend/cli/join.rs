@@ -1,6 +1,5 @@
 //! `neblo join`.
 
-use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
@@ -113,7 +112,7 @@ impl Join {
             write_next_command(&env.data_dirs, &data_dir, network, &over)
         ));
         if starts_in_background {
-            background::start(env, &data_dir, write_node_args(&data_dir, network, &over)).await?;
+            background::start(env, &data_dir, background::write_node_args(&data_dir, network, &over)).await?;
             return env.say_if_slow("looking for your friends", report_entry(env.out, &Client::new(&data_dir))).await;
         }
         save_reach_args(&data_dir, &write_reach_args(&over))?;
@@ -206,14 +205,6 @@ fn write_next_command(data_dirs: &DataDirs, data_dir: &Path, network: &str, over
         command.push_str(&format!(" {}", quote(Path::new(&arg))));
     }
     command
-}
-
-/// The arguments that start this node in the background. They do not contain the code, which others could see in the list of processes.
-pub(super) fn write_node_args(data_dir: &Path, network: &str, over: &Overrides) -> Vec<OsString> {
-    let mut args: Vec<OsString> = vec!["up".into(), "--data-dir".into(), data_dir.into()];
-    args.extend(["--network".into(), network.into()]);
-    args.extend(write_reach_args(over).into_iter().map(OsString::from));
-    args
 }
 
 #[cfg(test)]

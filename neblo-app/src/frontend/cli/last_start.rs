@@ -6,7 +6,7 @@ use std::path::Path;
 use neblo_durable::{remove_file, replace_file};
 
 use super::data_dir::is_running;
-use crate::{config::Overrides, problem::Problem};
+use crate::{config::Overrides, problem::Problem, storage::own_files};
 
 /// The file in the data directory with the options `--listen` and `--lan`, one word on each line.
 const FILE: &str = "last-start";
@@ -27,7 +27,7 @@ pub(super) fn save_reach_args(data_dir: &Path, args: &[String]) -> Result<(), Pr
         args if read_reach_args(data_dir).is_ok_and(|saved| args == saved) => Ok(()),
         args => replace_file(&path, args.join("\n").as_bytes()),
     };
-    saved.map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))
+    saved.map_err(|error| own_files::explain(data_dir, &path, &error))
 }
 
 pub(super) fn read_reach_args(data_dir: &Path) -> Result<Vec<String>, Problem> {
@@ -35,6 +35,6 @@ pub(super) fn read_reach_args(data_dir: &Path) -> Result<Vec<String>, Problem> {
     match std::fs::read_to_string(&path) {
         Ok(text) => Ok(text.lines().map(str::to_owned).collect()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(Problem::failed(format!("cannot read {}: {error}", path.display()))),
+        Err(error) => Err(own_files::explain(data_dir, &path, &error)),
     }
 }

@@ -19,6 +19,7 @@ mod join;
 mod keep;
 mod last_start;
 mod list;
+mod log;
 mod manual;
 mod networks;
 mod new;
@@ -292,7 +293,6 @@ pub fn main() -> ExitCode {
             return ExitCode::from(problem.code.exit());
         }
     };
-    background::leave_terminal();
     let out = Output::new(cli.json);
     let out = if cli.command.runs_node() {
         output::report_panics();
@@ -315,6 +315,9 @@ pub fn main() -> ExitCode {
 }
 
 fn run(mut cli: Cli, out: Output) -> anyhow::Result<()> {
+    if matches!(cli.command, Command::Up(_)) {
+        background::leave_terminal().context("cannot watch the supervisor")?;
+    }
     if let Command::Visit(visit) = &mut cli.command {
         visit.isolate()?;
     }

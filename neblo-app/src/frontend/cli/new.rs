@@ -9,7 +9,6 @@ use super::{
     Env, background,
     data_dir::{claim, probe_node},
     invite::Invite,
-    join::write_node_args,
     up::{ReachArgs, save_meeting},
 };
 use crate::{
@@ -70,7 +69,7 @@ impl New {
             save_meeting(env, &data_dir)?;
         }
         let over = self.reach.overrides();
-        background::start(env, &data_dir, write_node_args(&data_dir, name, &over)).await?;
+        background::start(env, &data_dir, background::write_node_args(&data_dir, name, &over)).await?;
         env.say_if_slow("looking for an address that friends can reach", wait_for_address(&Client::new(&data_dir)))
             .await?;
         let there = Env { data_dirs: env.data_dirs.clone(), network: Some(name.clone()), out: env.out };

@@ -11,7 +11,7 @@ use super::{
     background,
     data_dir::{claim, probe_node},
     input::read_input,
-    join::{check_network_option, report_entry, stop_newcomer, write_node_args},
+    join::{check_network_option, report_entry, stop_newcomer},
     up::{ReachArgs, save_meeting},
 };
 use crate::{
@@ -77,7 +77,8 @@ impl Recover {
             save_meeting(env, &data_dir)?;
         }
         self.reach.save(&data_dir)?;
-        background::start(env, &data_dir, write_node_args(&data_dir, &network, &self.reach.overrides())).await?;
+        background::start(env, &data_dir, background::write_node_args(&data_dir, &network, &self.reach.overrides()))
+            .await?;
         env.out.say(format_args!("this computer is the founder of {network} now"));
         env.out.say("note: the old computer stays a founder too; if it was stolen, found a new circle");
         let client = Client::new(&data_dir);

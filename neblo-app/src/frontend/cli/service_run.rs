@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     crash::{Crash, CrashCounter, read_unix_time},
-    supervisor::{DETACHED, LOG_FILE},
+    log::LOG_FILE,
+    supervisor::DETACHED,
 };
 use crate::{frontend::output::has_panicked, problem::Problem, storage::store::is_locked};
 
@@ -89,7 +90,16 @@ fn record_crash(data_dir: &Path, last: Marker) -> Result<CrashCounter, Problem> 
         data_dir.join(LOG_FILE).display().to_string()
     };
     let cause = "the service did not end in order".to_owned();
-    let crash = Crash { pid, time, cause, is_killed: false, count: crashes.count(), restart_at: None, log };
+    let crash = Crash {
+        pid,
+        time,
+        cause,
+        is_killed: false,
+        count: crashes.count(),
+        restart_at: None,
+        log,
+        restart_failure: None,
+    };
     if let Err(error) = crash.save(data_dir) {
         tracing::warn!(target: "neblo", %error, "cannot save the record of a crash");
     }

@@ -138,6 +138,7 @@ fn describe(status: &api::CommandStatus) -> String {
     text.push_str(&format!("\n{}", describe_reachability(status, !status.ready && !is_said)));
     text.push_str(&describe_relayed(status.relayed_bytes));
     text.push_str(&describe_decoder(status));
+    text.extend(status.disk_trouble.as_deref().map(describe_disk_trouble));
     text.push_str(&describe_clock(status.clock_ahead));
     text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
@@ -153,6 +154,10 @@ fn describe_relayed(bytes: u64) -> String {
         0 => "\nrelayed     nothing yet".to_owned(),
         _ => format!("\nrelayed     {} for others since the start; your line carries that twice", human(bytes)),
     }
+}
+
+fn describe_disk_trouble(trouble: &str) -> String {
+    format!("\ntrouble     {trouble}")
 }
 
 fn describe_decoder(status: &api::CommandStatus) -> String {
@@ -321,6 +326,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
         text.push_str(&format!("; {} connections cut off at limits.memory", status.memory_cuts));
     }
     text.push_str(&describe_decoder(status));
+    text.extend(status.disk_trouble.as_deref().map(describe_disk_trouble));
     if let Some(odds) = status.odds_of_exposure {
         text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }

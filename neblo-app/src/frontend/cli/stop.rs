@@ -5,9 +5,13 @@ use std::time::Duration;
 
 use clap::Args;
 use neblo_platform::shell::PROCESS_KILLER;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{Env, crash::cancel_restart};
+use super::{
+    Env,
+    data_dir::{STARTS_WITHIN, is_running},
+    supervisor::restarts::{Supervisor, cancel_restarts},
+};
 use crate::{
     frontend::api::{Client, NodeNeed, describe_unconfirmed},
     problem::{Code, Problem},
@@ -31,16 +35,16 @@ pub(super) struct Stop {}
 
 impl Stop {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let need = match async { stop_node(&env.client()?).await }.await {
+        let client = match env.client() {
+            // A node that has crashed may be about to start again.
             Err(problem) if problem.code == Code::NotRunning => {
-                // A node that has crashed may be about to start again.
-                if !cancel_restart(&env.data_dirs.choose_for_node(env.network.as_deref())?)? {
-                    return Err(problem);
-                }
-                NodeNeed::default()
+                let data_dir = env.data_dirs.choose_for_node(env.network.as_deref())?;
+                Supervisor::find(&data_dir).ok_or(problem)?;
+                Client::new(data_dir)
             }
-            stopped => stopped?,
+            client => client?,
         };
+        let need = stop_node(&client).await?;
         env.out.data(&need, |NodeNeed { users, only_here, unconfirmed }| {
             let only_here = list_examples(only_here)
                 .map(|names| format!("only this computer has {names}: friends must wait until it is back"));
@@ -52,10 +56,23 @@ impl Stop {
     }
 }
 
-/// Stops a node, and waits until another one can use its data directory.
+/// Stops a node for good, and waits until another one can use its data directory.
+///
+/// A node that has crashed stays off, and one that its supervisor is starting ends as soon as it answers.
 pub(super) async fn stop_node(client: &Client) -> Result<NodeNeed, Problem> {
+    let data_dir = client.data_dir();
+    let supervisor = cancel_restarts(data_dir);
+    if let Some(supervisor) = &supervisor {
+        let deadline = Instant::now() + STARTS_WITHIN;
+        while supervisor.is_running() && !is_running(data_dir) && Instant::now() < deadline {
+            sleep(Duration::from_millis(50)).await;
+        }
+        if !supervisor.is_running() && !is_locked(data_dir) {
+            return Ok(NodeNeed::default());
+        }
+    }
     let users = client.post("/v1/stop", &()).await?;
-    wait_until_stopped(client.data_dir()).await.map(|()| users)
+    wait_until_stopped(data_dir).await.map(|()| users)
 }
 
 pub(super) async fn wait_until_stopped(data_dir: &Path) -> Result<(), Problem> {

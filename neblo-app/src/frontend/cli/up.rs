@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use libp2p::Multiaddr;
 
 use super::{
-    Env,
+    Env, absolute,
     background::{self, is_detached},
     data_dir::{check_settings, claim, find_default_network, is_running, probe_node},
     last_start::{save_reach_args, write_reach_args},
@@ -145,13 +145,6 @@ impl ReachArgs {
         self.background && !is_detached()
     }
 
-    /// Drops the options that the command in the terminal has saved. After a crash, they would overrule what the user has chosen since.
-    fn forget_saved(&mut self) {
-        self.announce.clear();
-        self.interface = None;
-        (self.hide_home, self.without_vpn, self.meet_through_ipfs) = (false, false, false);
-    }
-
     /// Saves the options that the node remembers. Without them, the settings stay.
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), Problem> {
         let file = data_dir.join(CONFIG_FILE);
@@ -188,10 +181,31 @@ impl ReachArgs {
 }
 
 impl Up {
-    pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
-        if is_detached() && self.config.is_none() {
-            self.reach.forget_saved();
+    /// Writes the options for a node in the background that [`background::write_node_args`] leaves out.
+    ///
+    /// Those that this command has saved are not among them. After a crash, they would overrule what the user has chosen since.
+    fn write_further_args(&self, is_json: bool) -> Result<Vec<String>, Problem> {
+        let mut args = Vec::new();
+        let peers = self.bootstrap.iter().flat_map(|Addresses(all)| all);
+        args.extend(peers.map(|address| format!("--bootstrap={address}")));
+        args.extend(self.subgroup_size.map(|size| format!("--subgroup-size={size}")));
+        let policy = self.path_policy.and_then(|policy| policy.to_possible_value());
+        args.extend(policy.map(|policy| format!("--path-policy={}", policy.get_name())));
+        args.extend(self.metrics.map(|port| format!("--metrics={port}")));
+        if is_json {
+            args.push("--json".to_owned());
         }
+        if let Some(file) = &self.config {
+            args.push(format!("--config={}", absolute(file)?));
+            args.extend(self.reach.announce.iter().map(|address| format!("--announce={address}")));
+            if self.reach.meet_through_ipfs {
+                args.push("--meet-through-ipfs".to_owned());
+            }
+        }
+        Ok(args)
+    }
+
+    pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let named = match (&env.network, &self.config) {
             (Some(network), _) => Some(network.clone()),
             (None, Some(file)) => settings::named_network(file)?,
@@ -210,8 +224,8 @@ impl Up {
         let reach = self.reach.overrides();
         let reach_args = write_reach_args(&reach);
         let over = Overrides {
-            file: self.config,
-            bootstrap: self.bootstrap.into_iter().flat_map(|Addresses(all)| all).collect(),
+            file: self.config.clone(),
+            bootstrap: self.bootstrap.iter().flat_map(|Addresses(all)| all).cloned().collect(),
             network: Some(network),
             subgroup_size: self.subgroup_size,
             path_policy: self.path_policy,
@@ -234,7 +248,9 @@ impl Up {
         }
         save_reach_args(&data_dir, &reach_args)?;
         if starts_in_background {
-            return background::start(env, &data_dir, std::env::args_os().skip(1)).await;
+            let mut args = background::write_node_args(&data_dir, &config.network, &over);
+            args.extend(self.write_further_args(env.out.json())?.into_iter().map(Into::into));
+            return background::start(env, &data_dir, args).await;
         }
         run_node(env, &data_dir, config, over, self.metrics).await
     }

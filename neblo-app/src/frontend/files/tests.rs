@@ -1,8 +1,11 @@
 //! Tests a small network of whole nodes, on the test kit.
 
+mod clocks;
 mod comeback;
 mod crowd;
 mod forgeries;
+mod friends;
+mod leaving;
 mod padding;
 #[cfg(all(unix, feature = "commands"))]
 mod programs;

@@ -8,7 +8,10 @@ use std::time::Duration;
 use axum::Router;
 use futures::future::OptionFuture;
 use neblo_page::Page;
-use neblo_platform::{descriptors, process, signals::Signals};
+use neblo_platform::{
+    descriptors, process,
+    signals::{ENDS_WITHIN, Signals},
+};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -100,25 +103,31 @@ pub(crate) async fn run_with_metrics(
     let ready = tasks::spawn(report_readiness(node.service().clone(), node.net().clone(), node.data().clone(), out));
     let ended = wait_for_end(&node, &mut joining, &mut signals, data_dir).await;
 
-    let is_held = node.data().is_held();
+    let data = node.data().clone();
     ready.abort();
     joining.abort();
     out.say("leaving");
-    let users = node.service().describe_use().describe_end();
-    if !users.is_empty() {
-        out.say(users);
-    }
-    stop.cancel();
-    let clock = node.data().clock().clone();
+    process::ask_for_time(ENDS_WITHIN);
+    let leaving = async {
+        // Commands still get answers meanwhile.
+        node.service().prepare_to_end().await;
+        let users = node.service().describe_use().describe_end();
+        if !users.is_empty() {
+            out.say(users);
+        }
+        stop.cancel();
+        node.leave().await;
+    };
     tokio::select! {
-        () = node.leave() => {}
+        () = leaving => {}
         () = signals.wait_for_second_signal() => out.say("stopped without leaving"),
     }
+    stop.cancel();
     // Long answers are cut off. Without the socket, the next command reports that no node is running.
-    let _still_answers = clock.timeout(LAST_ANSWERS_WITHIN, &mut api).await;
+    let _still_answers = data.clock().timeout(LAST_ANSWERS_WITHIN, &mut api).await;
     api.abort();
     metrics.inspect(JoinHandle::abort);
-    if is_held {
+    if data.is_held() {
         let _gone_already = std::fs::remove_file(api::socket_path(data_dir));
     }
     ended

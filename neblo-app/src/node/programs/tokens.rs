@@ -18,8 +18,9 @@ use super::{
 };
 use crate::{
     model::{Grant, NewToken, TokenList},
+    node::run_blocking,
     problem::{Code, NodeProblem, ProgramProblem},
-    storage::store::Store,
+    storage::{protections::Protections, store::Store},
 };
 
 /// Name of the database setting that holds them.
@@ -82,7 +83,11 @@ impl fmt::Debug for Tokens {
 impl Tokens {
     pub(super) async fn load(store: Store, environment: Environment) -> Result<Self, NodeProblem> {
         let saved = store.run(|store| store.read_json_setting(SETTING, "the tokens of programs")).await?;
-        let Saved { port, tokens, refuses_until } = saved.unwrap_or_default();
+        let Saved { port, mut tokens, refuses_until } = saved.unwrap_or_default();
+        let data_dir = store.folder().to_owned();
+        let protections = run_blocking(move || Ok(Protections::read(&data_dir)?)).await?;
+        // The database may be from a backup.
+        tokens.retain(|(hash, _)| !protections.is_token_revoked(hash));
         let tokens = tokens.into_iter().map(|(hash, grant)| Token::new(hash.into(), grant, &environment)).collect();
         Ok(Self {
             store,
@@ -198,6 +203,8 @@ impl Tokens {
         changed.refuses_until = self.environment.handle.clock().unix_seconds() + REFUSING_SECONDS;
         *table = self.save(changed).await?;
         revoked.program.quota.revoke();
+        let (data_dir, hash) = (self.store.folder().to_owned(), revoked.hash);
+        run_blocking(move || Ok(Protections::change(&data_dir, |saved| saved.revoke_token(hash.as_bytes()))?)).await?;
         Ok(revoked.grant)
     }
 

@@ -7,7 +7,7 @@
 //! | takes choices that hold at once | `preferences` |
 //! | gives consent to weak anonymity, and takes it back | `consent` |
 //! | invites friends, and takes invitations back | `circle` |
-//! | ends when a command asks for it | `shutdown` |
+//! | ends in order | `shutdown` |
 
 mod circle;
 mod consent;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use tokio::task::AbortHandle;
+use tokio::{sync::OnceCell, task::AbortHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -51,6 +51,8 @@ pub struct Service {
     served_streams: Arc<ServedStreams>,
     /// Cancelled when a command asks the node to end.
     stop_requested: CancellationToken,
+    /// The result of [`Self::prepare_to_end`].
+    prepared_to_end: Arc<OnceCell<bool>>,
 }
 
 impl Service {
@@ -79,6 +81,7 @@ impl Service {
             rates,
             served_streams,
             stop_requested: CancellationToken::new(),
+            prepared_to_end: Arc::default(),
         };
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         contents.remove_unused().await;

@@ -1,27 +1,51 @@
-//! Ends the node when a command asks for it, and tells its user who needs it.
+//! Prepares each orderly end of the node, and tells its user who needs it.
 
 use std::time::Duration;
 
 use super::Service;
-use crate::model::{NodeNeed, NodeUse, Unconfirmed};
+use crate::{
+    model::{NodeNeed, NodeUse, Unconfirmed},
+    tasks,
+};
 
 /// Time for finding out which publications for later are deleted. The search for a moved file takes seconds on a cold disk.
 const CHECK_WITHIN: Duration = Duration::from_secs(20);
 
 impl Service {
-    /// Asks the node to leave its network and end. Returns who needs it.
+    /// Delivers what the user has taken back or deleted, because a keeper would otherwise list that with the next batch.
     ///
-    /// It first delivers what its user has taken back, because a keeper would otherwise list that with the next batch.
+    /// Each orderly end begins with this. It runs once, and later callers wait for that run. Returns whether all disks have answered.
+    pub(crate) async fn prepare_to_end(&self) -> bool {
+        let prepare = async || {
+            // If the data directory has gone, the node's own copies would all seem deleted.
+            if !self.node.data.is_held() {
+                return true;
+            }
+            let checked = self.node.clock().timeout(CHECK_WITHIN, self.publications.check_those_for_later()).await;
+            if checked.is_err() {
+                tracing::warn!(target: "neblo", "a disk has not answered, so a deleted file for later may still appear");
+            }
+            self.node.wait_for_confirmations(|_| true).await;
+            checked.is_ok()
+        };
+        *self.prepared_to_end.get_or_init(prepare).await
+    }
+
+    /// Asks the node to leave its network and end. Returns who needs it.
     pub(crate) async fn request_stop(&self) -> NodeNeed {
-        let checked = self.node.clock().timeout(CHECK_WITHIN, self.publications.check_those_for_later()).await;
-        self.node.wait_for_confirmations(|_| true).await;
-        let mut need = self.describe_need().await;
-        if checked.is_err() {
-            let name = "a file for later, if you have deleted one".to_owned();
-            need.unconfirmed.push(Unconfirmed { name, reason: "its disk has not answered in time".to_owned() });
-        }
-        self.stop_requested.cancel();
-        need
+        let service = self.clone();
+        // The node ends even if the caller goes away meanwhile.
+        let stopping = tasks::spawn(async move {
+            let has_checked_all = service.prepare_to_end().await;
+            let mut need = service.describe_need().await;
+            if !has_checked_all {
+                let name = "a file for later, if you have deleted one".to_owned();
+                need.unconfirmed.push(Unconfirmed { name, reason: "its disk has not answered in time".to_owned() });
+            }
+            service.stop_requested.cancel();
+            need
+        });
+        stopping.await.unwrap_or_default()
     }
 
     pub(crate) async fn describe_need(&self) -> NodeNeed {

@@ -19,6 +19,7 @@ use crate::{
         net,
     },
     problem::NodeProblem,
+    tasks,
 };
 
 impl Service {
@@ -64,6 +65,8 @@ impl Service {
             };
             RelayLimit { rate, reason, line_speed: details.line_speed }
         });
+        let data = self.node.data.clone();
+        let disk_trouble = tasks::spawn_blocking(move || data.find_trouble()).await?;
         let mut report = CommandStatus {
             privacy: None,
             is_open: self.node.config().secret.is_none(),
@@ -114,6 +117,7 @@ impl Service {
             vpn: facts.vpn.clone(),
             address_uses: facts.addresses.iter().filter_map(reachability::describe_address).collect(),
             decoder_fault: self.publications.find_decoder_fault().map(|fault| fault.to_string()),
+            disk_trouble,
             places: reachability::describe_shortage(&facts),
             ipfs: reachability::describe_ipfs(&facts),
             is_pending: facts.awaits_address,

@@ -70,9 +70,9 @@ impl Outboards {
         self.dir.join(format!("{}.obao4", hex::encode(root)))
     }
 
-    /// Whether the hash tree for `root` exists. A file of `len` bytes may need none.
+    /// Whether the hash tree for `root` exists, and can be read. A file of `len` bytes may need none.
     pub fn has_tree(&self, root: &Root, len: u64) -> bool {
-        len <= IN_MEMORY || self.path(root).exists()
+        len <= IN_MEMORY || File::open(self.path(root)).is_ok()
     }
 
     /// Opens the published file of `root`. `fingerprint` is from the time of publishing. Blocks on the disk.

@@ -8,6 +8,7 @@ mod follows;
 mod kept;
 mod leases;
 mod lock;
+mod log;
 mod publications;
 mod schema;
 mod settings;
@@ -30,6 +31,7 @@ use neblo_platform::{
 use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, TransactionBehavior, types::FromSql};
 
+use super::own_files;
 use crate::tasks;
 
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
@@ -50,7 +52,7 @@ pub const FILE_NAME: &str = "neblo.sqlite";
 pub enum StoreError {
     /// The file is damaged.
     #[error(
-        "the database {} is damaged ({what}); move it away, start again and publish your files again; you may also need a new code for your circle",
+        "the database {} is damaged ({what}); move all files {FILE_NAME}* away, and restore them from a backup. Without one, start again and publish your files again; you may also need a new code for your circle",
         path.display()
     )]
     Corrupt {
@@ -72,8 +74,8 @@ pub enum StoreError {
         /// The newest schema that this version knows.
         known: u32,
     },
-    /// The file cannot be opened or created.
-    #[error("the database {} cannot be opened: {source}; check that its folder exists and can be written", path.display())]
+    /// The system refuses to open or to change the file.
+    #[error("the database {} cannot be written: {source}; {}", path.display(), own_files::advise(find_folder(path), source))]
     Open {
         /// The file.
         path: PathBuf,
@@ -87,7 +89,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// A row has invalid values.
-    #[error("the database {} holds an unreadable {what}; move it away and start again", path.display())]
+    #[error("the database {} holds an unreadable {what}; move all files {FILE_NAME}* away, and start again", path.display())]
     Row {
         /// The file.
         path: PathBuf,
@@ -128,6 +130,8 @@ struct Shared {
     file: Id,
     connection: Mutex<Connection>,
     clock: Clock,
+    /// Why the disk has last refused a change.
+    write_failure: Mutex<Option<String>>,
 }
 
 impl Store {
@@ -140,9 +144,11 @@ impl Store {
     pub(crate) fn open_with_clock(data_dir: &Path, clock: Clock) -> Result<Self, StoreError> {
         let path = data_dir.join(FILE_NAME);
         let file = create_private(&path).map_err(|source| StoreError::Open { path: path.clone(), source })?;
+        log::set_foreign_log_aside(&path)?;
         let mut connection = connect(&path).map_err(|e| convert_error(&path, e))?;
         schema::prepare(&mut connection, &path)?;
-        Ok(Self { shared: Arc::new(Shared { path, file, connection: Mutex::new(connection), clock }) })
+        let (connection, write_failure) = (Mutex::new(connection), Mutex::default());
+        Ok(Self { shared: Arc::new(Shared { path, file, connection, clock, write_failure }) })
     }
 
     /// Runs `work` on a thread that may block.
@@ -164,6 +170,21 @@ impl Store {
     /// older one.
     pub(crate) fn is_in_place(&self) -> bool {
         is_in_place(&self.shared.path, self.shared.file)
+    }
+
+    /// The data directory.
+    pub(crate) fn folder(&self) -> &Path {
+        find_folder(&self.shared.path)
+    }
+
+    /// Tells why the disk has refused the last change, with the remedy. `None` once it takes data again. Blocks on the disk.
+    pub(crate) fn find_write_failure(&self) -> Option<String> {
+        let failure = self.shared.write_failure.lock().clone()?;
+        if self.write(|tx| log::repeat_id(tx)).is_ok() {
+            *self.shared.write_failure.lock() = None;
+            return None;
+        }
+        Some(failure)
     }
 
     pub(crate) fn clock(&self) -> &Clock {
@@ -206,13 +227,22 @@ impl Store {
         let begin = || -> rusqlite::Result<T> {
             connection.pragma_update(None, "synchronous", synchronous)?;
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let changes = transaction.total_changes();
             let value = work(&transaction)?;
+            if transaction.total_changes() != changes {
+                log::repeat_id(&transaction)?;
+            }
             transaction.commit()?;
             Ok(value)
         };
-        begin()
-            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a change of the database has failed"))
-            .map_err(|e| self.convert_error(e))
+        begin().map_err(|error| {
+            tracing::debug!(target: "neblo", %error, "a change of the database has failed");
+            let error = self.convert_error(error);
+            if matches!(error, StoreError::Open { .. } | StoreError::DiskFull { .. }) {
+                *self.shared.write_failure.lock() = Some(error.to_string());
+            }
+            error
+        })
     }
 
     /// Removes deleted data from the write-ahead log, which would keep it for a long time.
@@ -255,11 +285,7 @@ impl Store {
 /// Opens the database with a write-ahead log.
 fn connect(path: &Path) -> rusqlite::Result<Connection> {
     let open = |is_shared: bool| -> rusqlite::Result<Connection> {
-        let connection = Connection::open(path)?;
-        connection.busy_timeout(Duration::from_secs(5))?;
-        if !is_shared {
-            connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
-        }
+        let connection = open_connection(path, is_shared)?;
         connection.pragma_update(None, "journal_mode", "WAL")?;
         // The first read opens the log.
         connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;
@@ -267,6 +293,20 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
     };
     // On some network drives, processes cannot share the log's index. This one then keeps the database to itself.
     open(true).or_else(|_| open(false))
+}
+
+/// It reads nothing yet.
+fn open_connection(path: &Path, is_shared: bool) -> rusqlite::Result<Connection> {
+    let connection = Connection::open(path)?;
+    connection.busy_timeout(Duration::from_secs(5))?;
+    if !is_shared {
+        connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
+    }
+    Ok(connection)
+}
+
+fn find_folder(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
 }
 
 fn convert_error(path: &Path, error: rusqlite::Error) -> StoreError {
@@ -278,8 +318,11 @@ fn convert_error(path: &Path, error: rusqlite::Error) -> StoreError {
         Some(ErrorCode::DiskFull) => StoreError::DiskFull { path },
         // SQLite reports a full disk correctly only for some of its files.
         Some(ErrorCode::SystemIoFailure) if is_full(&path) => StoreError::DiskFull { path },
-        Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly | ErrorCode::PermissionDenied) => {
-            StoreError::Open { path, source: io::Error::other(error) }
+        Some(
+            ErrorCode::SystemIoFailure | ErrorCode::CannotOpen | ErrorCode::ReadOnly | ErrorCode::PermissionDenied,
+        ) => {
+            let source = own_files::try_writing(find_folder(&path)).err().unwrap_or_else(|| io::Error::other(error));
+            StoreError::Open { path, source }
         }
         _ => StoreError::Database { path, source: error },
     }
@@ -287,7 +330,7 @@ fn convert_error(path: &Path, error: rusqlite::Error) -> StoreError {
 
 /// Whether the disk has less space than the smallest part of a database needs. Some file systems report no sizes.
 fn is_full(path: &Path) -> bool {
-    let dir = path.parent().unwrap_or(path);
+    let dir = find_folder(path);
     let room = fs4::available_space(dir).and_then(|free| Ok((free, fs4::total_space(dir)?)));
     room.is_ok_and(|(free, total)| total > 0 && free < 64 << 10)
 }

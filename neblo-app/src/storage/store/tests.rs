@@ -288,7 +288,7 @@ fn a_damaged_or_later_database_is_named_with_the_next_step() {
     let error = Store::open(dir.path()).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt { .. }), "{error}");
     let text = error.to_string();
-    assert!(text.contains(&path.display().to_string()) && text.contains("move it away"), "{text}");
+    assert!(text.contains(&path.display().to_string()) && text.contains("neblo.sqlite* away"), "{text}");
     std::fs::remove_file(&path).unwrap();
     drop(Store::open(dir.path()).unwrap());
     let connection = rusqlite::Connection::open(&path).unwrap();

@@ -8,8 +8,16 @@ use std::process::Command;
 use rusqlite::{Connection, OpenFlags, types::Value};
 
 /// Parts of paths that are progress or caches. A power cut may lose them.
-const LAZY_FILES: [&str; 7] =
-    ["neblo/lock", "neblo.log", "neblo.crash", "neblo/catalogue", "neblo/posts/", ".thumbnail", ".neblo-"];
+const LAZY_FILES: [&str; 8] = [
+    "neblo/lock",
+    "neblo.log",
+    "neblo.crash",
+    "neblo.supervisor",
+    "neblo/catalogue",
+    "neblo/posts/",
+    ".thumbnail",
+    ".neblo-",
+];
 /// The same among the columns of the table `downloads`.
 const LAZY_COLUMNS: [&str; 4] = ["present", "size", "overhead", "updated"];
 

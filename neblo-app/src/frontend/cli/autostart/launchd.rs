@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use neblo_platform::signals::ENDS_WITHIN;
+
 use super::own_command::are_own_words;
 use super::{Manager, OnFailure, Step, UNDER_LAUNCHD, Unit};
 
@@ -39,7 +41,17 @@ fn update(before: &str, unit: &Unit) -> String {
     let mut latest_lines = latest.lines();
     let is_earlier =
         !renewed.contains(UNDER_LAUNCHD) && renewed.lines().all(|line| latest_lines.any(|own| own == line));
-    if is_earlier { latest } else { renewed }
+    if is_earlier { latest } else { allow_time(&renewed) }
+}
+
+/// Adds the time for an orderly end, unless the file names one. By default, launchd kills a node after 20 s or less.
+pub(super) fn allow_time(text: &str) -> String {
+    const END: &str = "</dict>\n</plist>";
+    if text.contains("ExitTimeOut") {
+        return text.to_owned();
+    }
+    let seconds = ENDS_WITHIN.as_secs();
+    text.replacen(END, &format!("  <key>ExitTimeOut</key>\n  <integer>{seconds}</integer>\n{END}"), 1)
 }
 
 /// Finds the lines of the command, if they are as NEBLO writes them.
@@ -53,7 +65,7 @@ fn find_own_words(text: &str) -> Option<&str> {
 
 fn text(unit: &Unit) -> String {
     let words = write_words(unit);
-    format!(
+    allow_time(&format!(
         "\
 <?xml version=\"1.0\" encoding=\"UTF-8\"?>
 <!DOCTYPE plist PUBLIC \"-//Apple//DTD PLIST 1.0//EN\" \"http://www.apple.com/DTDs/PropertyList-1.0.dtd\">
@@ -85,7 +97,7 @@ fn text(unit: &Unit) -> String {
 ",
         label = label(unit),
         log = escape(&unit.log.display().to_string())
-    )
+    ))
 }
 
 fn escape(word: &str) -> String {

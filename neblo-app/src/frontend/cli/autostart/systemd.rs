@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use neblo_platform::signals::ENDS_WITHIN;
+
 use super::own_command::is_own_command;
 use super::{Manager, OnFailure, Step, Unit};
 
@@ -42,6 +44,7 @@ fn update(before: &str, unit: &Unit) -> String {
         Some(("SystemCallFilter", calls)) if calls.starts_with("@system-service") && !calls.contains("seccomp") => {
             format!("{}\n", line.replacen("@system-service", "@system-service seccomp", 1))
         }
+        Some(("TimeoutStopSec", "30")) => format!("TimeoutStopSec={}\n", ENDS_WITHIN.as_secs()),
         Some(("RestartSec", _)) if !before.contains("RestartPreventExitStatus") => {
             format!("{line}\nRestartPreventExitStatus=2\n")
         }

@@ -93,7 +93,7 @@ impl PageCalls {
         Client::new(&self.data_dir).post::<NodeNeed>("/v1/stop", &()).await.map(drop)
     }
 
-    fn find_autostart(&self) -> Result<Autostart, Problem> {
+    pub(super) fn find_autostart(&self) -> Result<Autostart, Problem> {
         Autostart::find(&self.data_dirs, &self.data_dir, read_network(&self.data_dir))
     }
 

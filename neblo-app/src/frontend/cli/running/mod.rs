@@ -16,13 +16,20 @@ use std::time::SystemTime;
 
 use self::calls::{AfterStop, PageCalls};
 use super::{
-    Env, accepting::accept, background::keep_log_short, crash, service_run::ServiceRun, stop::wait_until_stopped,
-    supervisor::LOG_FILE,
+    Env,
+    accepting::accept,
+    background::is_detached,
+    crash,
+    log::{LOG_FILE, keep_log_short},
+    service_run::{ServiceRun, UNDER_LAUNCHD},
+    stop::wait_until_stopped,
+    supervisor::restarts::cancel_restarts,
 };
 use crate::{
     config::{Overrides, Settings},
     frontend::{foreground::run::run_with_metrics, output::Output},
     problem::Problem,
+    storage::store::is_locked,
 };
 
 /// Runs a node until it ends. If its page restarts it, it reads its settings again, with the options `over`.
@@ -34,9 +41,17 @@ pub(super) async fn run_node(
     metrics: Option<u16>,
 ) -> Result<(), Problem> {
     let calls = Arc::new(PageCalls::new(data_dir));
-    crash::cancel_restart(data_dir)?;
+    if !is_detached() && !is_locked(data_dir) {
+        cancel_restarts(data_dir);
+    }
+    if std::env::var_os(UNDER_LAUNCHD).is_some()
+        && let Err(problem) = calls.find_autostart().and_then(|autostart| autostart.allow_launchd_time())
+    {
+        env.out.say(format_args!("warning: launchd may not wait for this node's end: {problem}"));
+    }
     let _run = ServiceRun::begin(data_dir)?;
     loop {
+        crash::reserve_room(data_dir);
         tokio::select! {
             ended = run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
             never = keep_log_short(data_dir) => match never {},

@@ -2,7 +2,7 @@
 
 use neblo_behaviour::net::{Address, ListenOptions, Listener, Pause};
 
-use super::*;
+use super::{friends::Friends, *};
 use crate::model::{ExposeRequest, GetOptions, KeepRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -55,32 +55,6 @@ fn a_listener_returns_with_its_node_and_a_lost_port_says_that_it_waits() {
             assert_eq!(status.publications, 0, "neither is a file");
         }
     });
-}
-
-/// Five friends whose nodes can be started again. Number 0 is the founder.
-struct Friends<'a> {
-    net: &'a Testnet,
-    dir: tempfile::TempDir,
-    machines: [Machine; 5],
-    codes: Vec<Option<String>>,
-}
-
-impl<'a> Friends<'a> {
-    async fn found(net: &'a Testnet) -> (Self, Vec<Files>) {
-        let machines = [(); 5].map(|()| net.add_machine());
-        let mut friends = Self { net, dir: tempfile::tempdir().unwrap(), machines, codes: vec![None] };
-        let mut nodes = vec![friends.start(0).await];
-        for number in 1..5 {
-            friends.codes.push(Some(nodes[0].invite().await.unwrap()));
-            nodes.push(friends.start(number).await);
-        }
-        (friends, nodes)
-    }
-
-    async fn start(&self, number: usize) -> Files {
-        let data = self.dir.path().join(number.to_string());
-        start_member(self.net, &self.machines[number], &data, self.codes[number].as_deref()).await
-    }
 }
 
 #[test]

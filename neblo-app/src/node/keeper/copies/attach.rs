@@ -21,6 +21,11 @@ pub(super) fn describe_trouble(error: &io::Error) -> KeeperTrouble {
     match error.kind() {
         io::ErrorKind::StorageFull => KeeperTrouble::DiskFull,
         io::ErrorKind::ReadOnlyFilesystem => KeeperTrouble::Failed { reason: "its disk is read-only".to_owned() },
+        io::ErrorKind::PermissionDenied => KeeperTrouble::Failed {
+            reason: format!(
+                "it cannot use its folder: {error}; if neblo ran as root before, take the folder back with chown"
+            ),
+        },
         _ => KeeperTrouble::Failed { reason: format!("it cannot use its folder: {error}") },
     }
 }

@@ -136,3 +136,20 @@ fn a_start_opens_the_port_for_31_days_after_the_last_revocation() {
         }
     });
 }
+
+#[test]
+fn an_older_database_brings_no_revoked_token_back() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_node(&net, dir.path()).await;
+        let tokens = &node.service().programs.tokens;
+        grant(tokens, "kept").await.unwrap();
+        grant(tokens, "revoked").await.unwrap();
+        let backup = tokens.store.setting(SETTING).unwrap().unwrap();
+        tokens.revoke("revoked").await.unwrap();
+        tokens.store.set_setting(SETTING, &backup).unwrap();
+        let restored = reload(tokens).await;
+        let table = restored.table.lock().await;
+        assert_eq!(Vec::from_iter(table.tokens.iter().map(|token| token.grant.name.as_str())), ["kept"]);
+    });
+}
