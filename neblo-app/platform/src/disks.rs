@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 
-use crate::file_id::identify;
+use crate::file_id::{identify, read_creation_time};
 
 #[cfg(unix)]
 mod unix;
@@ -30,6 +30,30 @@ pub fn is_mount_point(folder: &Path) -> bool {
     let Some(parent) = folder.parent() else { return true };
     let is_other_device = || matches!((identify(folder), identify(parent)), (Ok(one), Ok(other)) if one.0 != other.0);
     is_mount_root(folder).unwrap_or_else(is_other_device)
+}
+
+/// Whether `folder` is on another drive than the folder above it. A symbolic link or a subvolume can be, too.
+pub fn is_top_of_drive(folder: &Path) -> bool {
+    let find_device = |folder: &Path| identify(folder).ok().map(|(device, _)| device);
+    is_mount_point(folder) || find_device(folder) != folder.parent().and_then(find_device)
+}
+
+/// Tells the drive of a folder from all others, even without a disk id. `None` if nothing does. The path must have no symbolic links.
+///
+/// Most drives give their top folder the same number. So that number counts only together with the id of the disk, or else with the time
+/// when the folder was made, or with a name of the file system.
+pub fn identify_drive(folder: &Path, disk_id: Option<&str>) -> Option<String> {
+    let top = folder.ancestors().find(|folder| is_top_of_drive(folder))?;
+    let (_, inode) = identify(top).ok()?;
+    if let Some(disk_id) = disk_id {
+        return Some(format!("{inode} {disk_id}"));
+    }
+    let created = read_creation_time(top);
+    let name = system::name_file_system(top);
+    if created.is_none() && name.is_none() {
+        return None;
+    }
+    Some(format!("{inode} {} {}", created.unwrap_or_default(), name.unwrap_or_default()))
 }
 
 /// The answer of Linux, which knows folders mounted from the same disk too. `None` before version 5.8.
@@ -87,6 +111,15 @@ pub fn find_covered(folder: &File) -> Option<PathBuf> {
 mod tests {
     use super::*;
     use crate::file_id::identify_open;
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_drive_without_an_id_is_told_from_others() {
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+        let drive = identify_drive(dir.path(), None).unwrap();
+        assert_eq!(identify_drive(Path::new("/dev/shm"), None).unwrap(), drive);
+        assert_ne!(identify_drive(Path::new("/"), None), Some(drive));
+    }
 
     #[test]
     fn a_folder_opens_and_a_file_does_not() {

@@ -40,6 +40,12 @@ pub fn leads_to(path: &Path, file: &File) -> bool {
     identify(path).is_ok_and(|found| identify_open(file).is_ok_and(|ours| found == ours))
 }
 
+/// Nanoseconds from 1970 to the creation of a file or folder, if its file system knows.
+pub fn read_creation_time(path: &Path) -> Option<u128> {
+    let created = std::fs::metadata(path).ok()?.created().ok()?;
+    created.duration_since(std::time::UNIX_EPOCH).ok().map(|since| since.as_nanos()).filter(|since| *since > 0)
+}
+
 /// A time that no copy of the file has, in seconds and nanoseconds: the last change of its inode, or on Windows its creation.
 pub fn read_own_time(path: &Path) -> io::Result<(i64, i64)> {
     find_own_time(&std::fs::metadata(path)?)

@@ -108,6 +108,11 @@ pub(crate) fn make_absolute(path: &Path) -> io::Result<PathBuf> {
     Ok(real.unwrap_or(path))
 }
 
+/// Lists the folders above a path inside a publication, the topmost first.
+pub(crate) fn list_folders_above(path: &str) -> impl DoubleEndedIterator<Item = &str> {
+    path.match_indices('/').filter_map(|(at, _)| path.get(..at))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

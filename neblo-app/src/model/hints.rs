@@ -138,7 +138,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
             format!("{first}send a copy to the node: {}", write_copy_command(Path::new(path), *is_folder))
         }
         NextStep::PublishUncleaned => "to share such a file as it is, publish it by itself with --no-clean".into(),
-        NextStep::ConfirmMove => "connect its drive; if the files have moved for good, publish the path with --moved".into(),
+        NextStep::ConfirmMove => "connect its drive, or put the files back; if they have moved or gone for good, publish the path with --moved".into(),
         NextStep::ListToFollow => "leave out --follow, or show its names to everybody with --listed".into(),
         NextStep::List => "to list it, add --listed".into(),
         NextStep::StopCleaning => "to share your own files, add --no-clean".into(),

@@ -119,7 +119,7 @@ pub(crate) struct PublishOptions {
     /// For a draft: replace the dropped folder of this name, but keep its files. A new file whose name is taken gets a number.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) add: bool,
-    /// Accept that it is on another drive than the last version.
+    /// Accept that it is on another drive than the last version, and that the files which are missing there are gone.
     #[serde(default)]
     pub(crate) moved: bool,
     /// Whether the node publishes this version by itself. Nobody can answer a question then.
@@ -233,7 +233,7 @@ pub(crate) struct ListedPublication {
     /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
     #[serde(default)]
     pub(crate) share_link: String,
-    /// Whether its drive has not answered, so that nobody knows if it has changed.
+    /// Whether its drive has not answered in time, so that nobody knows if it has changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) drive_silent: bool,
     /// Whether its user has yet to say if the node publishes each new version.

@@ -23,6 +23,11 @@ pub(crate) struct CommandStatus {
     /// The files and services that wait on purpose, each with cause and end, in words.
     #[serde(default)]
     pub(crate) waits: Vec<String>,
+    /// The publications whose files the node cannot find or read, although nothing proves that they are deleted, in words.
+    #[serde(default)]
+    pub(crate) doubts: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unknown_copies: Option<super::UnknownCopies>,
     pub(crate) ring: Option<Ring>,
     pub(crate) subgroup: Option<Subgroup>,
     pub(crate) publications: usize,

@@ -32,7 +32,6 @@ mod fetched;
 pub(crate) mod integrity;
 mod keeper;
 pub(crate) mod membership;
-mod mount;
 mod net;
 mod path_locks;
 mod pauses;

@@ -156,13 +156,43 @@ impl Disks {
         drive.state.send_replace(if is_silent { State::Silent } else { State::Answers });
     }
 
+    /// Fails unless all drives answer that are mounted inside a folder.
+    pub(crate) async fn ask_inside(&self, folder: &Path) -> Result<(), DiskError> {
+        let mut inside = Vec::new();
+        self.read_mounts(|mounts| {
+            inside.extend(mounts.iter().filter(|it| it.starts_with(folder) && *it != folder).cloned())
+        });
+        for mount in inside {
+            // The drive is asked about a file, and about the folder above that.
+            let Disk(Some(DriveOfFile { file, drive, .. })) = self.find(&mount.join("-")) else { continue };
+            if drive.is_silent() || !drive.answers(&file).await {
+                return Err(DiskError::Silent(drive.path.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns once such a drive no longer answers.
+    pub(crate) async fn wait_for_silence_inside(&self, folder: &Path) -> DiskError {
+        loop {
+            self.clock.sleep(ASK_AFTER).await;
+            if let Err(silent) = self.ask_inside(folder).await {
+                return silent;
+            }
+        }
+    }
+
     fn find_mount(&self, file: &Path) -> Option<PathBuf> {
+        self.read_mounts(|mounts| find_mount(mounts, file))
+    }
+
+    fn read_mounts<T>(&self, read: impl FnOnce(&[PathBuf]) -> T) -> T {
         let mut mounts = self.mounts.lock();
         let (_, mounts) = match mounts.take().filter(|(since, _)| self.clock.elapsed(*since) < LIST_FOR) {
             Some(fresh) => mounts.insert(fresh),
             None => mounts.insert((self.clock.now(), list_mounts())),
         };
-        find_mount(mounts, file)
+        read(mounts)
     }
 }
 

@@ -34,9 +34,12 @@ use crate::{
             lease::LeaseId,
         },
     },
-    storage::content::{
-        Attributes, Content, ContentError, Fingerprint, FolderFile, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL,
-        MAX_WINDOW, Manifest, Outboards, PartError, PartFile, Root, find_root, hash_file, open_readable_file,
+    storage::{
+        content::{
+            Attributes, Content, ContentError, Fingerprint, FolderFile, MAX_ATTRIBUTES, MAX_MANIFEST, MAX_SMALL,
+            MAX_WINDOW, Manifest, Outboards, PartError, PartFile, Root, find_root, hash_file, open_readable_file,
+        },
+        deletion::{Proof, delete_file, delete_folder},
     },
 };
 
@@ -67,7 +70,7 @@ impl KeptFiles {
     }
 
     pub(crate) fn remove(&self) -> io::Result<()> {
-        ignore_missing(fs::remove_dir_all(&self.0))
+        ignore_missing(delete_folder(&self.0, Proof::Ended))
     }
 
     /// Copies a file to a new path. It fails if the bytes there are wrong, but leaves them, because they may be the last.
@@ -160,7 +163,7 @@ impl KeptFiles {
     /// Deletes a file, so that it can be fetched again.
     pub(crate) fn discard(&self, root: &Root) -> io::Result<()> {
         self.discard_tree(root);
-        ignore_missing(fs::remove_file(self.locate(root)))
+        ignore_missing(delete_file(self.locate(root), Proof::Duplicate))
     }
 
     pub(crate) fn discard_tree(&self, root: &Root) {
@@ -217,7 +220,7 @@ impl KeptFiles {
     }
 
     pub(crate) fn remove_record(&self, id: LeaseId) -> io::Result<()> {
-        ignore_missing(fs::remove_file(self.locate_record(id)))
+        ignore_missing(delete_file(self.locate_record(id), Proof::Ended))
     }
 
     /// Lists the files, also unfinished ones, each with its root.
@@ -239,7 +242,7 @@ impl KeptFiles {
     /// Deletes the files that `is_needed` rejects.
     pub(crate) fn retain(&self, is_needed: impl Fn(&Root) -> bool) -> io::Result<()> {
         for (_, entry) in self.list_contents()?.into_iter().filter(|(root, _)| !is_needed(root)) {
-            ignore_missing(fs::remove_file(entry.path()))?;
+            ignore_missing(delete_file(entry.path(), Proof::Ended))?;
         }
         self.outboards().retain(is_needed).map(drop).map_err(io::Error::other)
     }

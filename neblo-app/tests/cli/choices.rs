@@ -134,6 +134,34 @@ fn call(node: &Node, head: &str, body: &str) -> Value {
 }
 
 #[test]
+fn adding_to_an_album_leaves_its_files_as_they_are() {
+    let net = Net::with_config(3, 12, CONFIG);
+    net.wait_ready(SOON);
+    let node = &net.nodes[1];
+    let page = r#"<html><head><meta name="author" content="Ann Example"></head></html>"#;
+    let add = |files: &[(&str, &str)], options: &str| {
+        let draft = call(node, "POST /v1/drafts\n", r#"{"name": "album"}"#);
+        for (name, content) in files {
+            call(node, &format!("PUT /v1/drafts/{draft}?path=album/{name}\n"), content);
+        }
+        call(node, &format!("POST /v1/drafts/{draft}/publish\n"), options)
+    };
+    let film = "\0\u{1}no cleaner knows this";
+    add(&[("film.webm", film), ("old.html", page)], "{}");
+    let published = add(&[("new.html", page)], r#"{"add": true, "clean": true}"#);
+    let album = std::path::Path::new(published["path"].as_str().unwrap());
+    let read = |name| fs::read_to_string(album.join(name)).unwrap();
+    assert_eq!([read("film.webm"), read("old.html")], [film, page]);
+    assert!(!read("new.html").contains("Ann"));
+    assert_eq!(list(node).len(), 1);
+
+    // A keeper may still have what the data directory has lost.
+    fs::remove_file(album.join("film.webm")).unwrap();
+    let refused = add(&[("more.txt", "more")], r#"{"add": true}"#);
+    assert!(refused["message"].as_str().unwrap().contains("has lost its file film.webm"), "{refused}");
+}
+
+#[test]
 fn each_route_that_publishes_keeps_the_choices_for_privacy() {
     let net = Net::with_config(3, 12, CONFIG);
     net.wait_ready(SOON);

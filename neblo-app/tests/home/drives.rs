@@ -245,3 +245,49 @@ pub(crate) fn a_mount_point_without_its_drive_is_never_shared() {
     );
     assert_ne!(node.publish(&music.at, &["--moved"]), link);
 }
+
+/// A FUSE mount whose server never answers. Dropping it ends all waits.
+struct HungDrive {
+    at: PathBuf,
+    _device: fs::File,
+}
+
+impl HungDrive {
+    fn mount(at: PathBuf) -> Self {
+        fs::create_dir_all(&at).unwrap();
+        let device = fs::File::options().read(true).write(true).open("/dev/fuse").unwrap();
+        let mut mount = Command::new("mount");
+        mount.args(["-i", "-c", "-t", "fuse", "-o", "fd=0,rootmode=40000,user_id=0,group_id=0", "nas"]).arg(&at);
+        assert!(mount.stdin(device.try_clone().unwrap()).status().unwrap().success());
+        Self { at, _device: device }
+    }
+}
+
+impl Drop for HungDrive {
+    fn drop(&mut self) {
+        let _is_out = Command::new("umount").args(["-l", "-c", "-f"]).arg(&self.at).output();
+    }
+}
+
+pub(crate) fn a_drive_that_hangs_beside_or_inside_a_folder_holds_up_no_check() {
+    let net = Net::with_config(2, 12, "join_cost = 3\n[paths]\nallow_weak = true\n");
+    net.wait_ready(SOON);
+    let node = &net.nodes[1];
+    let [moved, album] = ["home/moved.txt", "home/album"].map(|name| net.path(name));
+    fs::create_dir_all(&album).unwrap();
+    for path in [&moved, &album.join("a.txt"), &album.join("b.txt")] {
+        fs::write(path, path.to_str().unwrap()).unwrap();
+    }
+    node.publish(&moved, &[]);
+    node.publish(&album, &["--follow"]);
+    let _drives = [net.path("home/nas"), album.join("nas")].map(HungDrive::mount);
+    fs::rename(&moved, net.path("home/renamed.txt")).unwrap();
+    fs::remove_file(album.join("a.txt")).unwrap();
+    // It checks all sources first.
+    let said = node.run(&["publish", "--changed"]).stderr;
+    let listed = node.run(&["list", "--json"]).expect(0).json();
+    let read = |number: usize, key: &str| listed[number][key].as_str().unwrap_or_default();
+    assert!(read(0, "note").contains("renamed.txt"), "{listed:?} {said}");
+    assert!(read(1, "note").contains("album/nas does not answer"), "{listed:?} {said}");
+    assert!(read(1, "reason").contains("1 of 2 files changed or are gone"), "{listed:?} {said}");
+}

@@ -143,6 +143,7 @@ fn main() -> std::process::ExitCode {
         drives::files_arrive_whole_on_a_drive_that_comes_late: [Lab],
         drives::names_that_a_stick_cannot_have_become_others_there_and_nowhere_else: [Lab, Program("mount.exfat-fuse")],
         drives::a_mount_point_without_its_drive_is_never_shared: [Lab],
+        drives::a_drive_that_hangs_beside_or_inside_a_folder_holds_up_no_check: [Lab],
         full_disk::a_full_disk_keeps_partial_data: [Lab],
         views::files_arrive_where_the_user_looks_with_the_users_rights: [Lab],
         offline::a_node_starts_on_a_machine_that_is_offline: [Lab],

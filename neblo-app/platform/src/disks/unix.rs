@@ -19,21 +19,44 @@ const IDENTIFY: OFlags = OFlags::PATH;
 #[cfg(not(target_os = "linux"))]
 const IDENTIFY: OFlags = OFlags::RDONLY;
 
-pub(super) fn list_mounts() -> Vec<PathBuf> {
-    read_mounts().into_iter().map(|(path, _)| path).collect()
+/// A line of Linux's list of mounts.
+#[derive(Debug, PartialEq, Eq)]
+struct Mount {
+    path: PathBuf,
+    /// The kind of its file system.
+    kind: String,
+    /// The device, or the address of a network drive.
+    source: String,
 }
 
-fn read_mounts() -> Vec<(PathBuf, String)> {
+pub(super) fn list_mounts() -> Vec<PathBuf> {
+    read_mounts().into_iter().map(|mount| mount.path).collect()
+}
+
+fn read_mounts() -> Vec<Mount> {
     fs::read_to_string("/proc/self/mountinfo").unwrap_or_default().lines().filter_map(parse_mount).collect()
 }
 
-/// Returns the mount point and the kind of file system in a line of Linux's list.
-fn parse_mount(line: &str) -> Option<(PathBuf, String)> {
-    let (path, kind) = (line.split(' ').nth(4)?, line.split_once(" - ")?.1.split(' ').next()?);
+fn parse_mount(line: &str) -> Option<Mount> {
+    let path = line.split(' ').nth(4)?;
+    let (kind, rest) = line.split_once(" - ")?.1.split_once(' ')?;
+    let source = rest.split(' ').next()?;
     // Spaces, tabs, line breaks and backslashes are written as octal numbers.
     let decoded = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     let path = decoded.iter().fold(path.to_owned(), |path, (code, text)| path.replace(code, text));
-    Some((path.into(), kind.to_owned()))
+    Some(Mount { path: path.into(), kind: kind.to_owned(), source: source.to_owned() })
+}
+
+/// Returns the id that a file system gives itself, or the address of a network drive.
+pub(super) fn name_file_system(top: &Path) -> Option<String> {
+    let id = rustix::fs::statvfs(top).ok()?.f_fsid;
+    // Many give the number of their device, which changes, and which the next drive gets too.
+    if id != 0 && id != fs::metadata(top).ok()?.dev() {
+        return Some(format!("{id:x}"));
+    }
+    let source = read_mounts().into_iter().rfind(|mount| mount.path == top)?.source;
+    let is_address = source.contains([':', '/']) && !source.starts_with("/dev/");
+    is_address.then_some(source)
 }
 
 /// The kind of the file system that holds `path`.
@@ -46,9 +69,9 @@ fn find_kind(path: &Path) -> Option<String> {
     #[cfg(not(target_os = "macos"))]
     {
         let real = fs::canonicalize(path).ok()?;
-        let above = read_mounts().into_iter().filter(|(mount, _)| real.starts_with(mount));
+        let above = read_mounts().into_iter().filter(|mount| real.starts_with(&mount.path));
         // Of several disks at one place, the last one covers the others.
-        above.max_by_key(|(mount, _)| mount.components().count()).map(|(_, kind)| kind)
+        above.max_by_key(|mount| mount.path.components().count()).map(|mount| mount.kind)
     }
 }
 
@@ -78,7 +101,8 @@ mod tests {
     #[test]
     fn a_line_of_the_list_names_place_and_kind() {
         let line = r"91 29 8:17 / /media/ada/MY\040STICK rw,nosuid shared:7 - vfat /dev/sdb1 rw,fmask=0022";
-        assert_eq!(parse_mount(line), Some(("/media/ada/MY STICK".into(), "vfat".into())));
+        let mount = Mount { path: "/media/ada/MY STICK".into(), kind: "vfat".into(), source: "/dev/sdb1".into() };
+        assert_eq!(parse_mount(line), Some(mount));
     }
 
     #[cfg(target_os = "linux")]

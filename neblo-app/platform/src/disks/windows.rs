@@ -31,6 +31,11 @@ pub(super) fn find_disk_id(path: &Path) -> Option<String> {
     identify(path).ok().filter(|(serial, _)| *serial != 0).map(|(serial, _)| format!("{serial:08X}"))
 }
 
+/// Names a share by its address. A letter names no drive for good.
+pub(super) fn name_file_system(top: &Path) -> Option<String> {
+    top.to_str().filter(|top| top.starts_with(r"\\?\UNC\")).map(str::to_owned)
+}
+
 pub(super) fn open_folder(path: &Path) -> io::Result<File> {
     let folder = open_with(path, 0)?;
     if folder.metadata()?.is_dir() { Ok(folder) } else { Err(io::ErrorKind::NotADirectory.into()) }

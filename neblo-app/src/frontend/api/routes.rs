@@ -110,6 +110,7 @@ routes! {
     post "/v1/publications/check" check_publications: "Looks at all published files now",
     post "/v1/publications/follow" choose_to_follow: "Chooses whether the node publishes each new version",
     post "/v1/unpublish" unpublish: "Ends a publication",
+    post "/v1/last-copies" last_copies: "Names the last copies that some orders would destroy, and changes nothing",
     get "/v1/batch" batch: "Reports the next batch. A node that would ignore `later` refuses this route",
 
     get "/v1/keeper" keeper: "Reports what the node keeps for others",
@@ -278,6 +279,10 @@ async fn unpublish(
     Json(request): Json<UnpublishOptions>,
 ) -> Answer<super::UnpublishResult> {
     Ok(Json(service.publications.unpublish(request).await?))
+}
+
+async fn last_copies(State(service): State<Service>, Json(orders): Json<super::PlannedOrders>) -> Answer<Vec<String>> {
+    Ok(Json(service.list_last_copies(orders).await?.into_iter().collect()))
 }
 
 async fn batch(State(service): State<Service>) -> Json<super::Batch> {

@@ -35,6 +35,7 @@ use crate::{
         progress_bar::create_bar,
     },
     problem::{Code, Problem},
+    storage::traces::list_examples,
 };
 
 /// Publish files and folders, and print their links
@@ -120,7 +121,7 @@ pub(super) struct Publish {
     /// Return only when a keeper has a copy, so that you can close the computer
     #[arg(long, conflicts_with_all = ["no_copies", "unlisted"])]
     wait_kept: bool,
-    /// Accept that the files are on another drive than last time
+    /// Accept that the files are on another drive than last time, and that those which are missing there are gone
     #[arg(long)]
     moved: bool,
     /// Publish hidden files in folders too
@@ -205,8 +206,11 @@ impl Publish {
         let checking = client.post::<()>("/v1/publications/check", &());
         let _is_older = env.say_if_slow("looking for changes", checking).await;
         let mut changed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+        let unchecked = list_examples(changed.iter().filter(|it| it.drive_silent).map(|it| &it.publication.name));
         changed.retain(has_changed);
-        if changed.is_empty() {
+        if let Some(names) = unchecked {
+            env.out.say(format_args!("warning: not checked yet, because a drive is slow or does not answer: {names}"));
+        } else if changed.is_empty() {
             env.out.say("nothing that you share has changed");
         }
         let mut batch = Batch::new(env.out, changed.len());

@@ -22,6 +22,7 @@ use crate::{
     },
     model::{AddressUse, RelayLimit, RelayLimitReason},
     problem::{Code, Problem},
+    storage::traces::list_examples,
 };
 
 /// Time that a node may take to start before the command says that none runs.
@@ -181,7 +182,17 @@ fn describe_openness(status: &api::CommandStatus) -> String {
 
 fn describe_waits(status: &api::CommandStatus) -> String {
     let waits = status.waits.iter().cloned().chain(api::describe_unconfirmed(&status.unconfirmed));
-    waits.map(|wait| format!("\nwaiting     {wait}")).collect()
+    let mut text: String = waits.map(|wait| format!("\nwaiting     {wait}")).collect();
+    let doubts = status.doubts.iter().cloned().chain(status.unknown_copies.as_ref().map(describe_unknown_copies));
+    text.extend(doubts.map(|doubt| format!("\nunclear     {doubt}")));
+    text
+}
+
+fn describe_unknown_copies(api::UnknownCopies { dir, names }: &api::UnknownCopies) -> String {
+    let names = list_examples(names).unwrap_or_default();
+    format!(
+        "{dir} has copies that the database does not know: {names}; next: move what you need elsewhere, and delete the rest"
+    )
 }
 
 /// Returns the words for one member and for several. Only a circle can tell people apart.

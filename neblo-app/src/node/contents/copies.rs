@@ -1,6 +1,6 @@
 //! Copies of data published from standard input or from the page, and cleaned copies. There is no file to read it from later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -17,9 +17,14 @@ use parking_lot::Mutex;
 
 use crate::{
     formats::names::windows::{adapt_name, is_storable},
+    model::UnknownCopies,
     node::run_blocking,
     problem::{Code, NodeProblem},
-    storage::content::{Root, write_sparse},
+    storage::{
+        content::{Root, write_sparse},
+        deletion::{Proof, delete},
+        store::{PREVIEWS_ENDING, Store},
+    },
 };
 
 /// Most drafts. The node refuses more. People who share more files put them into a folder.
@@ -30,17 +35,21 @@ const DRAFT_LIFETIME: Duration = Duration::from_secs(86_400);
 /// The folder of copies in the data directory.
 #[derive(Debug)]
 pub(in crate::node) struct Copies {
+    store: Store,
     dir: PathBuf,
     has_windows_names: bool,
     /// Copies that are not published yet, with the times when they began. Each lies in a folder of its own.
     drafts: Mutex<BTreeMap<u32, (PathBuf, Instant)>>,
+    /// The entries that the database does not know.
+    unknown: Mutex<Vec<String>>,
 }
 
 impl Copies {
-    pub(in crate::node) fn open(data_dir: &Path) -> Result<Self, NodeProblem> {
-        let dir = data_dir.join("copies");
+    pub(in crate::node) fn open(store: Store) -> Result<Self, NodeProblem> {
+        let dir = store.locate_copies();
         ensure_private_folder(&dir).map_err(|error| failed(&dir, &error))?;
-        Ok(Self { has_windows_names: has_windows_names(&dir), dir, drafts: Mutex::default() })
+        let has_windows_names = has_windows_names(&dir);
+        Ok(Self { store, dir, has_windows_names, drafts: Mutex::default(), unknown: Mutex::default() })
     }
 
     /// Whether `path` is a copy, not a file of the user.
@@ -53,12 +62,13 @@ impl Copies {
         !self.has_windows_names || is_storable(name)
     }
 
-    /// Chooses the path for a new copy, in a folder of its own.
-    pub(in crate::node) fn choose_path(&self, name: &str) -> PathBuf {
+    /// Chooses the path for a new copy, in a folder of its own. Blocks on the database.
+    pub(in crate::node) fn choose_path(&self, name: &str) -> Result<PathBuf, NodeProblem> {
         let name = if self.can_store(name) { name.into() } else { adapt_name(name) };
-        self.dir.join(hex::encode(rand::random::<[u8; 8]>())).join(&*name)
+        Ok(self.dir.join(reserve_name(&self.store)?).join(&*name))
     }
 
+    /// Blocks on the database.
     pub(in crate::node) fn begin_draft(&self, name: &str, now: Instant) -> Result<u32, NodeProblem> {
         let mut drafts = self.drafts.lock();
         if drafts.len() >= MAX_DRAFTS {
@@ -66,7 +76,7 @@ impl Copies {
                 .advise("share a folder with all of them"));
         }
         let number = rand::random();
-        drafts.insert(number, (self.choose_path(name), now));
+        drafts.insert(number, (self.choose_path(name)?, now));
         Ok(number)
     }
 
@@ -98,7 +108,9 @@ impl Copies {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        let file = self.write(self.dir.clone(), bytes).await?;
+        let store = self.store.clone();
+        let name = run_blocking(move || reserve_name(&store)).await?;
+        let file = self.write(self.dir.clone(), Some(name), bytes).await?;
         run_blocking(move || {
             let path = file.path().to_owned();
             persist(file, &path, Durability::Durable).map_err(|error| failed(&path, &error))?;
@@ -119,7 +131,7 @@ impl Copies {
         E: std::fmt::Display,
     {
         let path = allow_long(&path).map_err(|error| failed(&path, &error))?;
-        let file = self.write(path.parent().unwrap_or(&self.dir).to_owned(), bytes).await?;
+        let file = self.write(path.parent().unwrap_or(&self.dir).to_owned(), None, bytes).await?;
         run_blocking(move || {
             let dated = modified.map_or(Ok(()), |modified| file.as_file().set_modified(modified));
             dated.and_then(|()| persist(file, &path, Durability::Batched)).map_err(|error| failed(&path, &error))
@@ -146,12 +158,14 @@ impl Copies {
 
     /// Returns the path of a folder's previews.
     pub(in crate::node) fn locate_previews(&self, folder: &Root) -> PathBuf {
-        self.dir.join(format!("{}.previews", hex::encode(folder)))
+        self.dir.join(format!("{}{PREVIEWS_ENDING}", hex::encode(folder)))
     }
 
+    /// Writes a file that is deleted unless the caller keeps it. Without a `name`, it gets a random one.
     async fn write<B, E>(
         &self,
         dir: PathBuf,
+        name: Option<String>,
         mut bytes: impl Stream<Item = Result<B, E>> + Unpin,
     ) -> Result<tempfile::NamedTempFile, NodeProblem>
     where
@@ -161,7 +175,11 @@ impl Copies {
         let created = run_blocking(move || {
             // The user may have deleted the folder of copies.
             let _exists = create_private_folder(&dir);
-            tempfile::NamedTempFile::new_in(&dir).map_err(|error| failed(&dir, &error))
+            let mut builder = tempfile::Builder::new();
+            if let Some(name) = &name {
+                builder.prefix(name).rand_bytes(0);
+            }
+            builder.tempfile_in(&dir).map_err(|error| failed(&dir, &error))
         });
         let (mut file, mut at) = (created.await?, 0u64);
         while let Some(part) = bytes.next().await {
@@ -178,21 +196,58 @@ impl Copies {
         Ok(file)
     }
 
-    /// Deletes all copies except drafts and those that `keep` accepts.
-    pub(in crate::node) fn retain(&self, keep: impl Fn(&Path) -> bool) -> io::Result<()> {
-        let entries = match fs::read_dir(&self.dir) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            entries => entries?,
-        };
-        for entry in entries {
-            let path = entry?.path();
-            if keep(&path) || self.drafts.lock().values().any(|(draft, _)| draft.starts_with(&path)) {
+    /// Deletes the copies that this database has made, and that neither a draft nor any path in `used` needs. Blocks on the disk.
+    ///
+    /// All others stay. They may be younger than a restored database, and nothing else may have their data.
+    pub(super) fn delete_ended(&self, used: &BTreeSet<&Path>) -> Result<(), NodeProblem> {
+        let explain = |error| failed(&self.dir, &error);
+        let found = list_names(&self.dir).map_err(explain)?;
+        let made = self.store.list_copies()?;
+        let mut unknown = Vec::new();
+        for name in found.union(&made) {
+            let path = self.dir.join(name);
+            let is_used = used.range(path.as_path()..).next().is_some_and(|used| used.starts_with(&path));
+            if is_used || self.drafts.lock().values().any(|(draft, _)| draft.starts_with(&path)) {
                 continue;
             }
-            if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }?;
-            sync_folder_of(&path)?;
+            let proof = if made.contains(name) {
+                Proof::Ended
+            } else if name.ends_with(PREVIEWS_ENDING) {
+                Proof::Scratch
+            } else {
+                unknown.push(name.clone());
+                continue;
+            };
+            if path.symlink_metadata().is_ok() {
+                delete(&path, proof).and_then(|()| sync_folder_of(&path)).map_err(explain)?;
+            }
+            self.store.forget_copy(name)?;
         }
+        *self.unknown.lock() = unknown;
         Ok(())
+    }
+
+    /// Names the entries that the last deletion has left, because the database does not know them.
+    pub(in crate::node) fn describe_unknown(&self) -> Option<UnknownCopies> {
+        let names = self.unknown.lock().clone();
+        if names.is_empty() {
+            return None;
+        }
+        Some(UnknownCopies { dir: self.dir.display().to_string(), names })
+    }
+}
+
+/// Chooses the name for a new entry, and records that the node makes it.
+fn reserve_name(store: &Store) -> Result<String, NodeProblem> {
+    let name = hex::encode(rand::random::<[u8; 8]>());
+    store.add_copy(&name)?;
+    Ok(name)
+}
+
+fn list_names(dir: &Path) -> io::Result<BTreeSet<String>> {
+    match fs::read_dir(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(BTreeSet::new()),
+        entries => entries?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect(),
     }
 }
 
@@ -213,19 +268,34 @@ mod tests {
     #[tokio::test]
     async fn a_copy_is_private_and_goes_when_nothing_needs_it() {
         let dir = tempfile::tempdir().unwrap();
-        let copies = Copies::open(dir.path()).unwrap();
+        let copies = Copies::open(Store::open(dir.path()).unwrap()).unwrap();
         let parts = futures::stream::iter(["some ", "notes"].map(Ok::<_, std::io::Error>));
         let path = copies.save(parts).await.unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"some notes");
         #[cfg(unix)]
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0);
-        copies.retain(|kept| kept == path).unwrap();
+        copies.delete_ended(&[path.as_path()].into()).unwrap();
         assert!(path.exists());
-        copies.retain(|_| false).unwrap();
+        copies.delete_ended(&[].into()).unwrap();
         assert!(!path.exists());
         fs::remove_dir(dir.path().join("copies")).unwrap();
-        copies.retain(|_| false).unwrap();
+        copies.delete_ended(&[].into()).unwrap();
         copies.save(futures::stream::iter([Ok::<_, std::io::Error>("more")])).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_copy_that_is_younger_than_a_restored_database_stays_and_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || Copies::open(Store::open(dir.path()).unwrap()).unwrap();
+        let (database, backup) = (dir.path().join("neblo.sqlite"), dir.path().join("backup"));
+        drop(open());
+        fs::copy(&database, &backup).unwrap();
+        let path = open().save(futures::stream::iter([Ok::<_, std::io::Error>("notes")])).await.unwrap();
+        fs::rename(&backup, &database).unwrap();
+        let copies = open();
+        copies.delete_ended(&[].into()).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"notes");
+        assert_eq!(copies.describe_unknown().unwrap().names, [path.file_name().unwrap().to_str().unwrap()]);
     }
 
     #[cfg(target_os = "linux")]
@@ -233,7 +303,7 @@ mod tests {
     async fn the_copy_of_a_disk_image_has_holes() {
         use std::os::unix::fs::MetadataExt;
         let dir = tempfile::tempdir().unwrap();
-        let copies = Copies::open(dir.path()).unwrap();
+        let copies = Copies::open(Store::open(dir.path()).unwrap()).unwrap();
         let parts = [vec![7; 1000], vec![0; 1 << 20], vec![7; 1000], vec![0; 1 << 20]];
         let path = copies.save(futures::stream::iter(parts.clone().map(Ok::<_, std::io::Error>))).await.unwrap();
         assert!(fs::read(&path).unwrap() == parts.concat());
@@ -243,7 +313,7 @@ mod tests {
     #[tokio::test]
     async fn an_interrupted_input_leaves_no_copy() {
         let dir = tempfile::tempdir().unwrap();
-        let copies = Copies::open(dir.path()).unwrap();
+        let copies = Copies::open(Store::open(dir.path()).unwrap()).unwrap();
         let parts = futures::stream::iter([Ok("half"), Err(std::io::Error::other("gone"))]);
         assert!(copies.save(parts).await.unwrap_err().message.contains("gone"));
         assert_eq!(fs::read_dir(dir.path().join("copies")).unwrap().count(), 0);

@@ -31,10 +31,10 @@ impl Contents {
         let outboards = Outboards::open(data.path()).map_err(|error| NodeProblem::failed(error.to_string()))?;
         let fetched = Fetched::open(data.path())?;
         let (decoder, publishing) = Default::default();
-        Ok(Self { outboards, copies: Copies::open(data.path())?, fetched, decoder, publishing, data })
+        Ok(Self { outboards, copies: Copies::open(data.store().clone())?, fetched, decoder, publishing, data })
     }
 
-    /// Deletes unused hash trees and copies, such as those of an interrupted publication. While another task publishes,
+    /// Deletes unused hash trees, and the copies of ended or interrupted publications. While another task publishes,
     /// it deletes nothing, because that task may need an existing tree. The next call deletes them.
     pub(super) async fn remove_unused(self: &Arc<Self>) {
         let Ok(_nobody_publishes) = self.publishing.try_write() else {
@@ -54,9 +54,7 @@ impl Contents {
             let published = contents.data.store().publications()?;
             let paths = published.iter().flat_map(|it| it.copy.iter().chain([&it.path]));
             let needed: BTreeSet<&Path> = paths.map(PathBuf::as_path).collect();
-            let removed =
-                contents.copies.retain(|copy| needed.range(copy..).next().is_some_and(|path| path.starts_with(copy)));
-            removed.map_err(|error| NodeProblem::failed(error.to_string()))
+            contents.copies.delete_ended(&needed)
         });
         if let Err(problem) = removed.await {
             tracing::warn!(target: "neblo", %problem, "cannot remove unused files in the data directory");

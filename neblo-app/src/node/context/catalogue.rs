@@ -18,7 +18,10 @@ use crate::{
     formats::metadata::{lease::LeaseId, revocation::RevocationRow},
     node::run_blocking,
     problem::NodeProblem,
-    storage::index::{KeepingRow, Leases, Listing},
+    storage::{
+        deletion::{Proof, delete_file},
+        index::{KeepingRow, Leases, Listing},
+    },
     tasks,
 };
 
@@ -237,7 +240,7 @@ impl Context {
 /// Replaces the saved catalogue, or removes it if the new one is small.
 fn write_saved(data_dir: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if bytes.len() < WORTH_SAVING {
-        return std::fs::remove_file(data_dir.join(FILE));
+        return delete_file(data_dir.join(FILE), Proof::Scratch);
     }
     // It is a cache.
     replace_file_with(&data_dir.join(FILE), bytes, Durability::Lazy)

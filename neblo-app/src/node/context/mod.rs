@@ -114,6 +114,20 @@ impl Context {
         result.inspect_err(|error| tracing::debug!(target: "neblo", %error, ?path, "work on a drive has failed"))
     }
 
+    /// Does the same for work that reads a whole folder. It fails if a drive that is mounted inside does not answer.
+    pub(crate) async fn run_in<T: Send + 'static>(
+        &self,
+        folder: &Path,
+        work: impl FnOnce() -> Result<T, NodeProblem> + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        self.disks.ask_inside(folder).await?;
+        tokio::select! {
+            biased;
+            done = self.run_at(folder, work) => done,
+            silent = self.disks.wait_for_silence_inside(folder) => Err(silent.into()),
+        }
+    }
+
     pub(super) fn handle(&self) -> &Handle {
         self.net.host().handle()
     }

@@ -15,13 +15,14 @@ use crate::{
         names::{is_hidden, windows::join_name},
     },
     model::{FileId, UserFolder},
-    node::mount::is_empty_folder,
     problem::{NextStep, NodeProblem},
     storage::{
         content::{
             CollectionError, Extras, Manifest, ManifestEntry, PartError, PartFile, Reason, empty_root, through_links,
             verify_file,
         },
+        deletion::{Proof, delete_folder},
+        mount::is_empty_folder,
         store::Download,
     },
 };
@@ -166,7 +167,7 @@ pub(super) fn discard(download: &Download) -> Result<(), NodeProblem> {
     let started = Instant::now();
     loop {
         let (is_written, why) = match link.kind == Kind::Collection || download.part.is_dir() {
-            true => match fs::remove_dir_all(&download.part) {
+            true => match delete_folder(&download.part, Proof::Order) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     (error.kind() == io::ErrorKind::DirectoryNotEmpty, error.to_string())
                 }
@@ -192,7 +193,7 @@ mod tests {
     use std::{fs::Permissions, os::unix::fs::PermissionsExt};
 
     use super::*;
-    use crate::{node::mount::remove_empty_folders, problem::Code};
+    use crate::{problem::Code, storage::mount::remove_empty_folders};
 
     #[test]
     fn only_the_user_gives_hidden_names() {

@@ -1,6 +1,6 @@
 //! Keeps a download in its folder. It waits while the drive of that folder is missing.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,15 +15,13 @@ use tokio_util::sync::CancellationToken;
 use super::{destination::find_size, progress::DownloadProgress, request::DownloadRequest};
 use crate::{
     formats::codes::link::Kind,
-    node::{
-        downloads::Downloads,
-        failure::cancelled,
-        mount::{Drive, DriveLocation},
-    },
+    node::{downloads::Downloads, failure::cancelled},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::{Root, list_parts},
+        deletion::{Proof, delete},
         disks::Disk,
+        mount::{Drive, DriveLocation},
     },
 };
 
@@ -63,8 +61,7 @@ impl OpenFolder {
     pub(super) fn discard_covered(&self, download: &DownloadRequest) {
         let (Some(folder), Some(name)) = (find_covered(&self.folder), download.destination.file_name()) else { return };
         for part in list_parts(&folder.join(name), download.part_id()) {
-            let removed = if part.is_dir() { fs::remove_dir_all(&part) } else { fs::remove_file(&part) };
-            if let Err(error) = removed {
+            if let Err(error) = delete(&part, Proof::Scratch) {
                 tracing::debug!(target: "neblo", %error, "cannot delete the data that a drive covers");
             }
         }
@@ -208,6 +205,8 @@ fn is_complete(download: &DownloadRequest, before: Option<&DriveLocation>) -> bo
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::formats::codes::link::Link;
 

@@ -20,15 +20,12 @@ use super::{
 };
 use crate::{
     formats::codes::link::Kind,
-    node::{
-        downloads::Downloads,
-        failure::cancelled,
-        mount::{DriveLocation, remove_empty_folders},
-    },
+    node::{downloads::Downloads, failure::cancelled},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::{PartError, PartFile, Sink},
         disks::Disk,
+        mount::{DriveLocation, remove_empty_folders},
     },
     streams::transfer::{FetchError, FetchOptions, Fetcher},
     tasks,

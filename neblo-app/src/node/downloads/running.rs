@@ -359,10 +359,7 @@ mod tests {
         config::{Config, Limits},
         formats::{codes::link::Link, units::Cap},
         model::{GetEvent, GetOptions},
-        node::{
-            mount::DriveLocation,
-            tests::{start_node, start_node_with},
-        },
+        node::tests::{start_node, start_node_with},
     };
     use tokio::sync::mpsc;
 
@@ -424,7 +421,7 @@ mod tests {
             };
             let id = store.add_download(&new).unwrap();
             std::fs::write(&new.part, "x").unwrap();
-            let place = DriveLocation::of(dir.path()).unwrap().with_part(&new.part);
+            let place = crate::storage::mount::DriveLocation::of(dir.path()).unwrap().with_part(&new.part);
             store.set_download_place(id, Some(&serde_json::to_string(&place).unwrap())).unwrap();
             std::fs::rename(&new.part, &new.destination).unwrap();
             std::fs::write(&new.destination, "edited since").unwrap();

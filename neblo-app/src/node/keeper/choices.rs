@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Returns whether a publication with this name and root is the one that the user has named.
-fn match_target(target: &str) -> impl Fn(&str, &Root) -> bool + use<> {
+pub(super) fn match_target(target: &str) -> impl Fn(&str, &Root) -> bool + use<> {
     let (wanted_root, wanted) =
         (target.parse::<Target>().ok().map(|it| *it.root()), fold(target.trim_end_matches('/')));
     move |name, root| wanted_root.map_or_else(|| fold(name) == wanted, |wanted| wanted == *root)

@@ -19,7 +19,7 @@ mod retained;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -139,6 +139,7 @@ impl Copies {
     ) -> Result<Self, StoreError> {
         let saved = store.read_json_setting(STATE, "its earlier folders with copies")?;
         let SavedState { leftovers, duty, check_round, is_clean } = saved.unwrap_or_default();
+        let leftovers = leftovers.into_iter().map(|it| Leftover { path: data_dir.join(it.path), ..it }).collect();
         let settings = match store.read_json_setting(SETTINGS, "where it keeps copies")? {
             Some(saved) => saved,
             None => KeeperSettings::recover(&data_dir, &owner),
@@ -204,6 +205,11 @@ impl Copies {
         std::mem::take(&mut self.place().unrestored)
     }
 
+    /// Makes a path inside the data directory relative to it, because the directory may move.
+    fn shorten(&self, path: &Path) -> PathBuf {
+        path.strip_prefix(&self.data_dir).unwrap_or(path).to_owned()
+    }
+
     /// Saves the user's choices together with the keeper's state.
     fn save_state(
         &self,
@@ -214,7 +220,7 @@ impl Copies {
         let state = {
             let ledger = self.ledger();
             SavedState {
-                leftovers: leftovers.to_vec(),
+                leftovers: leftovers.iter().map(|it| Leftover { path: self.shorten(&it.path), ..*it }).collect(),
                 duty: ledger.duty.clone(),
                 check_round: ledger.check_round,
                 is_clean,
@@ -295,9 +301,9 @@ impl Copies {
         if self.attached().is_some() && self.place().untidy.is_empty() {
             let surplus = {
                 let ledger = self.ledger();
-                (ledger.count_used() > ledger.size).then(|| ledger.measure_room(today, None).find_surplus())
+                ledger.find_surplus(ledger.size, today)
             };
-            self.evict(surplus.unwrap_or_default());
+            self.evict(surplus);
             self.tidy(true);
         }
     }

@@ -221,6 +221,14 @@ impl Ledger {
         Quota::new(self.size, self.list_holdings(today, pinned, |_| true))
     }
 
+    /// Returns what must go for all copies to fit into `size`.
+    pub(super) fn find_surplus(&self, size: u64, today: u32) -> Vec<Holding> {
+        if self.count_used() <= size {
+            return Vec::new();
+        }
+        Quota::new(size, self.list_holdings(today, None, |_| true)).find_surplus()
+    }
+
     fn list_holdings(
         &self,
         today: u32,

@@ -2,7 +2,7 @@
 //!
 //! | a keeper | in |
 //! |---|---|
-//! | takes its user's choices, and reports its state | `choices`, `report` |
+//! | takes its user's choices, and reports its state | `choices`, `last_copies`, `report` |
 //! | compares its copies with the catalogue, in rounds | `rounds` |
 //! | decides which it serves, takes and deletes | `ledger`, `duty`, `quota` |
 //! | does that in its folder and its database | `copies` |
@@ -19,6 +19,7 @@ mod deposits;
 mod duty;
 mod fetch;
 mod growth;
+mod last_copies;
 mod ledger;
 mod quota;
 mod report;

@@ -447,7 +447,8 @@ fn a_folder_of_release_0_2_2_opens_whole_and_outlasts_a_lost_database() {
         folder.find(&id.key).remove_record(id).and_then(|()| folder.remove_label()).unwrap();
         let db = rusqlite::Connection::open(lab.data_dir().join(FILE_NAME)).unwrap();
         db.execute_batch(
-            "DROP TABLE kept_records; DELETE FROM settings WHERE key != 'keeper'; PRAGMA user_version = 13",
+            "DROP TABLE kept_records; DROP TABLE copies; ALTER TABLE publications DROP COLUMN sighting;
+             DELETE FROM settings WHERE key != 'keeper'; PRAGMA user_version = 13",
         )
         .unwrap();
         let (admitted, row) = (i64::from(FIRST_DAY) * 86_400, copy.write_row(&copy.lease));

@@ -1,6 +1,6 @@
 //! Adds a draft to a folder that was dropped before. All functions block on the disk.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -9,29 +9,43 @@ use neblo_durable::sync_all_below;
 use neblo_platform::paths::allow_long;
 
 use super::scan::Scan;
-use crate::storage::content::find_root;
+use crate::storage::{content::find_root, store::Entry, traces::Refused};
 
-/// Files that got a number, each with the names that were taken.
-#[derive(Debug, Default)]
-pub(super) struct Renamed(Vec<(String, Vec<String>)>);
-
-/// Copies the files of both folders into the new folder `to`. They stay as they are, in case publishing fails.
-pub(super) fn merge(earlier: &Scan, draft: &Scan, to: &Path) -> io::Result<Renamed> {
+/// Copies the `earlier` files and those of the draft into the new folder `to`. Both stay as they are, in case publishing fails.
+///
+/// It fails if an earlier file is missing or damaged, because the new version would end a keeper's copy of it.
+pub(super) fn merge(earlier: &[Entry], draft: &Scan, to: &Path) -> io::Result<()> {
     // Friends' disks may ignore case.
-    let (mut taken, mut renamed) = (BTreeSet::new(), Renamed::default());
-    for file in earlier.files().chain(draft.files()) {
-        let (mut name, mut tried) = (file.name.to_owned(), Vec::new());
-        while !taken.insert(name.to_lowercase()) {
-            tried.push(name);
-            name = add_number(file.name, tried.len() + 1);
+    let mut taken = BTreeMap::new();
+    for file in earlier {
+        if !file.path.metadata().is_ok_and(|found| found.len() == file.fingerprint.len) {
+            return Err(io::Error::other(format!("the data directory has lost its file {}", file.name)));
         }
-        let path = allow_long(&to.join(&name))?;
-        fs::create_dir_all(path.parent().unwrap_or(to))?;
-        fs::copy(file.path, &path)?;
-        File::options().write(true).open(&path)?.set_modified(file.path.metadata()?.modified()?)?;
-        renamed.0.extend((!tried.is_empty()).then_some((name, tried)));
+        copy_file(&file.path, &to.join(&file.name))?;
+        taken.insert(file.name.to_lowercase(), Some(file.root));
     }
-    Ok(renamed)
+    for file in draft.files() {
+        let root = find_root(file.path);
+        let mut name = file.name.to_owned();
+        let mut number = 1;
+        while taken.get(&name.to_lowercase()).is_some_and(|other| root.is_none() || *other != root) {
+            number += 1;
+            name = add_number(file.name, number);
+        }
+        // The folder may have this very file already.
+        if taken.insert(name.to_lowercase(), root).is_none() {
+            copy_file(file.path, &to.join(name))?;
+        }
+    }
+    // The node deletes the earlier folder next, which may be the last copy.
+    sync_all_below(to)
+}
+
+fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+    let to = allow_long(to)?;
+    fs::create_dir_all(to.parent().unwrap_or(&to))?;
+    fs::copy(from, &to)?;
+    File::options().write(true).open(&to)?.set_modified(from.metadata()?.modified()?)
 }
 
 fn add_number(path: &str, number: usize) -> String {
@@ -41,16 +55,13 @@ fn add_number(path: &str, number: usize) -> String {
     }
 }
 
-impl Renamed {
-    /// Deletes the files that the folder had already. Only cleaned copies show that, because the earlier files may be such copies.
-    pub(super) fn finish(self, folder: &Path) -> io::Result<()> {
-        for (name, taken) in self.0 {
-            let root = find_root(&folder.join(&name));
-            if root.is_some() && taken.iter().any(|other| find_root(&folder.join(other)) == root) {
-                fs::remove_file(folder.join(name))?;
-            }
-        }
-        // The node deletes the earlier folder next, which may be the last copy.
-        sync_all_below(folder)
+/// Lists the files that an album lacks after a draft was added to it.
+pub(super) fn join_refused(mut earlier: Refused, added: Refused) -> Refused {
+    for (why, names) in added {
+        let all = earlier.entry(why).or_default();
+        all.extend(names);
+        all.sort();
+        all.dedup();
     }
+    earlier
 }

@@ -1,22 +1,25 @@
 //! Checks the sources of publications, and tells the ledger what it finds.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
 
 use super::{
-    ledger::{Event, Finding, Record, SourceState, Version},
-    losses::find_source_losses,
+    ledger::{Doubt, Event, Finding, Record, SourceState, Version},
+    losses::Fate,
     scan::Scan,
     source_check::check_source,
     versions::DRIVE_MISSING,
 };
 use crate::{
     model::{FileId, write_warning},
-    node::{mount::Drive, publications::Publications},
+    node::publications::Publications,
     problem::{NextStep, NodeProblem},
-    storage::{disks::DiskError, store::PublicationRow},
+    storage::{disks::DiskError, mount::Drive, store::PublicationRow},
 };
 
 /// Shortest pause between checks of the sources.
@@ -29,6 +32,30 @@ const PAUSE_FACTOR: u32 = 20;
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Sources that are checked at once.
 pub(super) const MAX_CHECKS: usize = 4;
+/// Time after which a check goes on beside the others. It may read a large file, or wait for a drive inside its folder.
+const CHECK_WITHIN: Duration = Duration::from_secs(20);
+/// Most checks that do so. Each may hold a thread.
+const MAX_OVERDUE: usize = 64;
+
+/// The checks that have passed their deadline. Their publications get no second one meanwhile.
+#[derive(Debug)]
+pub(super) struct OverdueChecks {
+    rows: Mutex<BTreeSet<PublicationRow>>,
+    queue: mpsc::Sender<BoxFuture<'static, ()>>,
+}
+
+impl OverdueChecks {
+    /// Also returns the work that finishes them.
+    pub(super) fn new() -> (Self, impl Future<Output = ()>) {
+        let (queue, mut checks) = mpsc::channel(MAX_OVERDUE);
+        let finishing = stream::poll_fn(move |cx| checks.poll_recv(cx)).buffer_unordered(MAX_OVERDUE).collect();
+        (Self { rows: Mutex::default(), queue }, finishing)
+    }
+
+    pub(super) fn contains(&self, row: PublicationRow) -> bool {
+        self.rows.lock().contains(&row)
+    }
+}
 
 /// Chooses the pause after a check of all sources, which took this long.
 pub(super) fn choose_pause(took: Duration) -> Duration {
@@ -80,11 +107,29 @@ impl Publications {
             let Version { publication, choices, .. } = &slot.record.version;
             choices.is_later.then_some(publication.row)
         });
-        stream::iter(rows).for_each_concurrent(MAX_CHECKS, async |row| _ = self.check(row).await).await;
+        stream::iter(rows).for_each_concurrent(MAX_CHECKS, async |row| _ = self.check_to_its_end(row).await).await;
     }
 
     /// Checks the source of a publication, and publishes its new version if that is wanted. Returns the time that its drive has taken.
     pub(super) async fn check(&self, row: PublicationRow) -> Duration {
+        if self.overdue.contains(row) {
+            return Duration::ZERO;
+        }
+        let publications = self.clone();
+        let mut checking = async move { publications.check_to_its_end(row).await }.boxed();
+        if let Ok(took) = self.node.clock().timeout(CHECK_WITHIN, &mut checking).await {
+            return took;
+        }
+        let Ok(place) = self.overdue.queue.try_reserve() else { return checking.await };
+        self.executor.report(row, Event::CheckOverdue).await;
+        self.overdue.rows.lock().insert(row);
+        let overdue = self.overdue.clone();
+        place.send(checking.map(move |_| _ = overdue.rows.lock().remove(&row)).boxed());
+        // Its time must not make the others wait longer for their next check.
+        Duration::ZERO
+    }
+
+    async fn check_to_its_end(&self, row: PublicationRow) -> Duration {
         let Ok(Some(record)) = self.executor.run(move |turn| turn.read(row)).await else { return Duration::ZERO };
         let edition = record.edition;
         let (finding, took) = self.examine(record).await.unwrap_or_else(|problem| {
@@ -106,19 +151,21 @@ impl Publications {
         if version.is_unreadable {
             return Ok(Default::default());
         }
-        let (mut finding, took) = match self.node.disks.find(&path).run(move || publications.read_state(&version)).await
-        {
+        let sighted_times = record.sighted_times;
+        let read = move || publications.read_state(&version, sighted_times);
+        let (mut finding, took) = match self.node.disks.find(&path).run(read).await {
             Ok(read) => read?,
             // Copies outlast a drive that does not answer, as they outlast a closed laptop.
             Err(error @ DiskError::Silent(_)) => {
                 let state = Some(SourceState::Lost { reason: error.to_string(), gone: Some(path.clone()) });
-                (Finding { state, is_silent: true, ..Finding::default() }, Duration::ZERO)
+                (Finding { state, doubt: Some(Doubt::DriveSilent), ..Finding::default() }, Duration::ZERO)
             }
             Err(error) => return Err(error.into()),
         };
         let has_changed = finding.state != Some(SourceState::Same);
+        let is_silent = finding.doubt == Some(Doubt::DriveSilent);
         if is_followed
-            && !finding.is_silent
+            && !is_silent
             && record.may_show_changes()
             && let Some(reading) = self.publish_new_version(&record.version, has_changed).await
         {
@@ -127,10 +174,16 @@ impl Publications {
         if matches!(finding.state, Some(SourceState::Lost { .. })) && self.switch_to_copy(row).await == Ok(true) {
             return Ok((Finding { state: Some(SourceState::Same), ..Finding::default() }, took));
         }
-        if has_changed && !finding.is_silent {
-            let (node, sources) = (self.node.clone(), self.sources.clone());
-            let find = move || find_source_losses(&node, &record, (&sources.edited, &sources.renamed, &sources.moved));
-            (finding.losses, finding.moved_to) = self.node.run_at(&path, find).await.unwrap_or_default();
+        if has_changed && !is_silent {
+            let publications = self.clone();
+            let source = record.version.source_path().to_owned();
+            let fate = match self.node.disks.find(&source).run(move || publications.find_fate(&record)).await {
+                Ok(fate) => fate.unwrap_or_default(),
+                Err(_) => Fate { doubt: Some(Doubt::DriveSilent), ..Fate::default() },
+            };
+            finding.losses = fate.losses;
+            finding.moved_to = fate.moved_to;
+            finding.doubt = fate.doubt;
         } else if !has_changed && !is_followed && record.version.original.is_some() {
             finding.has_original_changed = self.check_original(record.version).await;
         }
@@ -138,26 +191,40 @@ impl Publications {
     }
 
     /// Blocks on the disk.
-    fn read_state(&self, version: &Version) -> Result<(Finding, Duration), NodeProblem> {
+    fn read_state(&self, version: &Version, sighted_times: Option<i64>) -> Result<(Finding, Duration), NodeProblem> {
         let (publication, started) = (&version.publication, self.node.clock().now());
-        let mut state = check_source(publication, self.node.store(), &self.contents.outboards, &self.sources.edited)?;
-        let is_same = state == SourceState::Same;
-        // Files in the bare mount point may have the names of published ones.
-        if !is_same && version.original.is_none() && version.compare_drive() == Drive::Missing {
+        let (mut state, times) =
+            check_source(publication, self.node.store(), &self.contents.outboards, &self.sources.edited)?;
+        let mut finding = Finding::default();
+        let is_users_path = !self.contents.copies.contains(&publication.path);
+        if state == SourceState::Same {
+            if is_users_path && sighted_times != Some(times) {
+                self.renew_sighting(version)?;
+            }
+            finding.sighted_times = Some(times);
+            if version.lessor.is_some() {
+                finding.inode = FileId::of(&publication.path).ok().map(|file| file.inode);
+            }
+        } else if is_users_path && version.compare_drive() == Drive::Missing {
+            // Files in the bare mount point may have the names of published ones.
             state = SourceState::Lost { reason: DRIVE_MISSING.to_owned(), gone: Some(publication.path.clone()) };
         }
-        let file = (is_same && version.lessor.is_some()).then(|| FileId::of(&publication.path).ok()).flatten();
-        let finding = Finding { state: Some(state), inode: file.map(|file| file.inode), ..Finding::default() };
+        finding.state = Some(state);
         Ok((finding, self.node.clock().elapsed(started)))
     }
 
     /// Returns whether the original of a cleaned copy has changed. Without an original, the copy stays shared.
     async fn check_original(&self, version: Version) -> bool {
-        let (row, path, contents) = (version.publication.row, version.source_path().to_owned(), self.contents.clone());
-        let looking = self.node.run_at(&path, move || {
-            let scan = Scan::take_own(version.source_path(), version.choices.extras(), &contents.fetched).ok();
+        let (row, path, publications) = (version.publication.row, version.source_path().to_owned(), self.clone());
+        let looking = self.node.run_in(&path, move || {
+            let fetched = &publications.contents.fetched;
+            let scan = Scan::take_own(version.source_path(), version.choices.extras(), fetched).ok();
             let scan = scan.filter(|_| version.compare_drive() != Drive::Missing);
-            Ok(scan.map(|scan| Some(scan.digest()) != version.choices.digest))
+            let has_changed = scan.map(|scan| Some(scan.digest()) != version.choices.digest);
+            if has_changed == Some(true) {
+                publications.renew_sighting(&version)?;
+            }
+            Ok(has_changed)
         });
         let Ok(has_changed) = looking.await else { return false };
         let missing = "its original is not there; the cleaned copy stays shared";
@@ -169,9 +236,11 @@ impl Publications {
     pub(super) async fn look_at_sources(&self) {
         let look = |row| async move {
             let Some(version) = self.executor.inspect(row, |slot| slot.record.version.clone()) else { return };
-            let (publications, path) = (self.clone(), version.publication.path.clone());
-            let looking = self.node.run_at(&path, move || Ok(publications.has_nothing_to_hide(&version)));
-            self.executor.report(row, Event::Looked { is_unchanged: looking.await.ok().flatten() }).await;
+            let (publications, path) = (self.clone(), version.source_path().to_owned());
+            let looking = self.node.run_in(&path, move || Ok(publications.has_nothing_to_hide(&version)));
+            let looked = self.node.clock().timeout(CHECK_WITHIN, looking).await;
+            let is_unchanged = looked.ok().and_then(Result::ok).flatten();
+            self.executor.report(row, Event::Looked { is_unchanged }).await;
         };
         stream::iter(self.list_rows()).for_each_concurrent(MAX_CHECKS, look).await;
     }

@@ -16,10 +16,11 @@ use serde::{Deserialize, Serialize};
 
 use super::scan::{Scan, ScannedFile};
 use crate::{
-    node::mount::remove_empty_folders,
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::Stamp,
+        deletion::{Proof, delete_file, delete_folder},
+        mount::remove_empty_folders,
         traces::{self, Cleaning, Refused, describe_refused, list_examples},
     },
 };
@@ -125,16 +126,16 @@ impl CleanedCopy {
             it.release == release && it.keeps_time == keeps_time && self.path.is_dir() == original.folder.is_some()
         };
         let Some(mut stamps) = saved.filter(is_usable) else {
-            ignore_missing(fs::remove_dir_all(&self.folder))?;
+            ignore_missing(delete_folder(&self.folder, Proof::Ended))?;
             return Ok(Stamps { release, keeps_time, ..Stamps::default() });
         };
         // After a crash, nothing would list the files that follow. Without this list, the next version begins again.
-        fs::remove_file(list)?;
+        delete_file(list, Proof::Scratch)?;
         let mut removed = Ok(());
         stamps.files.retain(|name, (stamp, refusal)| {
             let path = self.locate(name);
             let holds = original.find_stamp(name) == Some(*stamp) && (refusal.is_some() || path.is_file());
-            if let Some(Err(error)) = (!holds).then(|| ignore_missing(fs::remove_file(path))) {
+            if let Some(Err(error)) = (!holds).then(|| ignore_missing(delete_file(path, Proof::Ended))) {
                 removed = Err(error);
             }
             holds
@@ -148,7 +149,7 @@ impl CleanedCopy {
     fn clean(&self, file: ScannedFile<'_>, keeps_time: bool) -> io::Result<Cleaning> {
         let (temporary, path) = (self.folder.join("next"), self.locate(file.name));
         fs::create_dir_all(&self.folder)?;
-        ignore_missing(fs::remove_file(&temporary))?;
+        ignore_missing(delete_file(&temporary, Proof::Scratch))?;
         // One such file must not stop its folder. The walk found no link here, but that may be long ago.
         let found = if file.name.is_empty() { file.path.metadata() } else { file.path.symlink_metadata() };
         let Some(found) = found.ok().filter(|found| found.is_file() && File::open(file.path).is_ok()) else {

@@ -47,7 +47,8 @@ impl Publications {
         if self.contents.copies.end_old_drafts(now) {
             self.contents.remove_unused().await;
         }
-        self.contents.copies.begin_draft(name, now)
+        let (contents, name) = (self.contents.clone(), name.to_owned());
+        run_blocking(move || contents.copies.begin_draft(&name, now)).await
     }
 
     /// Adds a file to a draft.
@@ -111,7 +112,7 @@ impl Publications {
             return Err(NodeProblem::usage("the node needs an absolute path"));
         }
         let (at, contents) = (path.clone(), self.contents.clone());
-        let looking = self.node.run_at(&at, move || {
+        let looking = self.node.run_in(&at, move || {
             check_place(&path)?;
             let (scan, name) = (
                 Scan::take_own(&path, Extras::default(), &contents.fetched)?,

@@ -20,13 +20,12 @@ use crate::{
     },
     formats::metadata::Metadata,
     model::{self, ListedPublication},
-    node::{
-        failure,
-        mount::{Drive, is_empty_folder},
-        publications::Publications,
-    },
+    node::{failure, publications::Publications},
     problem::NodeProblem,
-    storage::store::{Publication, PublicationState},
+    storage::{
+        mount::{Drive, is_empty_folder},
+        store::{Publication, PublicationState},
+    },
     tasks,
 };
 
@@ -64,6 +63,19 @@ impl Look {
     }
 }
 
+/// Writes one sentence for each reason. It names the first publication that has it, and counts the others.
+fn describe_by_reason(all: Vec<(&str, String)>) -> Vec<String> {
+    let mut by_reason = BTreeMap::new();
+    for (reason, name) in all {
+        by_reason.entry(reason).and_modify(|(_, more)| *more += 1).or_insert((name, 0_usize));
+    }
+    let describe = |(reason, (name, more))| match more {
+        0 => format!("{name}: {reason}"),
+        _ => format!("{name}, like {more} more: {reason}"),
+    };
+    by_reason.into_iter().map(describe).collect()
+}
+
 impl Publications {
     /// Lists some saved versions, the oldest first.
     pub(super) fn list_versions(&self, is_meant: impl Fn(&Version) -> bool) -> Vec<Version> {
@@ -91,8 +103,8 @@ impl Publications {
         );
         let described = self.describe_publications(all.clone()).await;
         let list = |(publication, version): (model::Publication, Version)| {
+            let has_user_files = !self.is_dropped(&version);
             let Version { publication: saved, choices, lessor, original, is_unreadable, .. } = version;
-            let has_user_files = original.is_some() || !self.contents.copies.contains(&saved.path);
             ListedPublication {
                 unlisted: saved.metadata.is_unlisted(),
                 share_link: match choices.signer {
@@ -101,7 +113,8 @@ impl Publications {
                     }
                     None => to_short(&publication.link),
                 },
-                drive_silent: publication.reason == Some(self.explain_silence(&saved.path)),
+                drive_silent: publication.reason == Some(self.explain_silence(&saved.path))
+                    || self.overdue.contains(saved.row),
                 undecided: !choices.follow && !choices.declined && has_user_files && !is_unreadable,
                 is_cleaned: original.is_some() || choices.is_cleaned,
                 keeps_time: choices.keeps_time,
@@ -158,15 +171,19 @@ impl Publications {
             let reason = record.explain_wait().filter(|_| is_awaited).or(record.explain_waiting_edits())?;
             Some((reason, metadata.name.clone()))
         });
-        let mut by_reason = BTreeMap::new();
-        for (reason, name) in waiting {
-            by_reason.entry(reason).and_modify(|(_, more)| *more += 1).or_insert((name, 0_usize));
-        }
-        let describe = |(reason, (name, more))| match more {
-            0 => format!("{name}: {reason}"),
-            _ => format!("{name}, like {more} more: {reason}"),
-        };
-        by_reason.into_iter().map(describe).collect()
+        describe_by_reason(waiting)
+    }
+
+    /// Lists each reason for which the node cannot tell whether its user has deleted a source, with one of their names.
+    pub(in crate::node) fn list_doubts(&self) -> Vec<String> {
+        describe_by_reason(
+            self.executor
+                .select(|Slot { record, .. }| Some((record.explain_doubt()?, record.version.name().to_owned()))),
+        )
+    }
+
+    pub(in crate::node) fn describe_unknown_copies(&self) -> Option<model::UnknownCopies> {
+        self.contents.copies.describe_unknown()
     }
 
     pub(in crate::node) fn count_unreadable(&self) -> usize {

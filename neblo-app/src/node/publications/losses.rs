@@ -1,6 +1,6 @@
 //! Finds out which files of a changed source its user has deleted or edited. Keepers go on serving all others.
 //!
-//! A file that is only renamed, moved or unreadable is not lost. If the node cannot find it, it counts as deleted.
+//! A file is lost only if its sighting proves that. One that is only renamed, moved or unreadable is not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -10,17 +10,18 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use super::{
-    ledger::{Losses, Record},
-    moves::MovedSources,
+    Publications,
+    ledger::{Doubt, Losses, Record, Version},
     scan::Scan,
     source::read_files,
     source_check::EditedFiles,
 };
 use crate::{
-    node::{context::Context, mount::Drive},
     problem::NodeProblem,
     storage::{
         content::{Extras, Root, Stamp},
+        deletion::{MissingFiles, Sighting, SourceFiles},
+        mount::Drive,
         store::Entry,
     },
 };
@@ -43,16 +44,51 @@ impl RenamedFiles {
     }
 }
 
-/// Compares the published `files` with those at `path`. A single file has the empty name. Blocks on the disk.
-fn find_losses(path: &Path, files: &[Entry], extras: Extras, edited: &EditedFiles, renamed: &RenamedFiles) -> Losses {
-    let (mut losses, mut intact, mut intact_names) = (Losses::default(), BTreeSet::new(), BTreeSet::new());
+/// What has become of a published file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FileState {
+    Intact,
+    Edited,
+    Gone,
+    Unreadable,
+}
+
+impl FileState {
+    fn read(path: &Path, file: &Entry, edited: &EditedFiles) -> Self {
+        match Stamp::read(path).map_err(|error| error.kind()) {
+            Ok(now) if now.fingerprint() != file.fingerprint || edited.is(path, &file.root, now) => Self::Edited,
+            Ok(_) => Self::Intact,
+            Err(ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::IsADirectory) => Self::Gone,
+            Err(_) => Self::Unreadable,
+        }
+    }
+}
+
+pub(super) fn list_source_files<'a>(path: &'a Path, files: &'a [Entry]) -> SourceFiles<'a> {
+    SourceFiles { path, names: files.iter().map(|file| file.name.as_str()).collect() }
+}
+
+/// Compares the published `files` with those at `path`. Also returns whether any is gone or edited without proof. Blocks on the disk.
+fn find_losses(
+    path: &Path,
+    files: &[Entry],
+    missing: &MissingFiles,
+    extras: Extras,
+    edited: &EditedFiles,
+    renamed: &RenamedFiles,
+) -> (Losses, bool) {
+    let source = list_source_files(path, files);
+    let mut losses = Losses::default();
+    let mut intact = BTreeSet::new();
+    let mut intact_names = BTreeSet::new();
     let mut lost_dates = BTreeSet::new();
-    for file in files {
-        let at = if file.name.is_empty() { path.to_owned() } else { path.join(&file.name) };
-        let lost = match Stamp::read(&at).map_err(|error| error.kind()) {
-            Ok(now) if now.fingerprint() != file.fingerprint || edited.is(&at, &file.root, now) => &mut losses.edited,
-            Err(ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::IsADirectory) => &mut losses.deleted,
-            _ => {
+    let mut has_doubt = false;
+    for (number, file) in files.iter().enumerate() {
+        let lost = match FileState::read(&source.locate(&file.name), file, edited) {
+            FileState::Edited if missing.contains(number) => &mut losses.edited,
+            FileState::Gone if missing.contains(number) => &mut losses.deleted,
+            state => {
+                has_doubt |= matches!(state, FileState::Edited | FileState::Gone);
                 intact.insert(file.root);
                 intact_names.insert(file.name.as_str());
                 continue;
@@ -61,7 +97,10 @@ fn find_losses(path: &Path, files: &[Entry], extras: Extras, edited: &EditedFile
         lost.insert(file.root);
         lost_dates.insert((file.fingerprint.len, file.fingerprint.mtime_ns));
     }
-    if let Some(scan) = Scan::take(path, extras).ok().filter(|scan| scan.folder.is_some()) {
+    if !lost_dates.is_empty()
+        && let Ok(scan) = Scan::take_around(path, extras, files)
+        && scan.folder.is_some()
+    {
         for file in scan.files().filter(|file| !intact_names.contains(file.name)) {
             let stamp = file.stamp.filter(|stamp| lost_dates.contains(&(stamp.len, stamp.mtime_ns)));
             intact.extend(stamp.and_then(|stamp| renamed.find_root(file.path, stamp)));
@@ -70,24 +109,115 @@ fn find_losses(path: &Path, files: &[Entry], extras: Extras, edited: &EditedFile
     losses.is_total = files.iter().all(|file| !intact.contains(&file.root));
     losses.deleted.retain(|root| !intact.contains(root));
     losses.edited.retain(|root| !intact.contains(root) && !losses.deleted.contains(root));
-    losses
+    (losses, has_doubt)
 }
 
-/// Finds the losses of a source that has changed, and its new place if it has moved. Blocks on the disk.
-pub(super) fn find_source_losses(
-    node: &Context,
-    Record { version, moved_to, .. }: &Record,
-    (edited, renamed, moved): (&EditedFiles, &RenamedFiles, &MovedSources),
-) -> Result<(Losses, Option<PathBuf>), NodeProblem> {
-    let has_drive = version.original.is_some() || !matches!(version.compare_drive(), Drive::Missing | Drive::Other);
-    // The check may have saved new dates.
-    let now = node.store().publication(version.publication.row)?.filter(|_| has_drive);
-    let Some(now) = now else { return Ok((Losses::default(), moved_to.clone())) };
-    let files = read_files(node.store(), &now)?;
-    let inode = version.choices.inode.filter(|_| version.lessor.as_ref().is_some_and(|lessor| !lessor.is_revoked));
-    let moved_to = inode.and_then(|inode| moved.find(&now, inode, moved_to.as_ref(), node.clock()));
-    let path = moved_to.as_ref().unwrap_or(&now.path);
-    Ok((find_losses(path, &files, version.choices.extras(), edited, renamed), moved_to))
+/// The fate of a source that has changed.
+#[derive(Debug, Default)]
+pub(super) struct Fate {
+    pub(super) losses: Losses,
+    pub(super) moved_to: Option<PathBuf>,
+    pub(super) doubt: Option<Doubt>,
+}
+
+/// All of these block on the disk.
+impl Publications {
+    /// Finds the losses of a source that has changed, and its new place if it has moved.
+    pub(super) fn find_fate(&self, Record { version, moved_to, .. }: &Record) -> Result<Fate, NodeProblem> {
+        if self.is_dropped(version) {
+            return Ok(Fate { doubt: Some(Doubt::CopyLost), ..Fate::default() });
+        }
+        // The check may have saved new dates.
+        let Some(now) = self.node.store().publication(version.publication.row)? else { return Ok(Fate::default()) };
+        let files = read_files(self.node.store(), &now)?;
+        let mut moved_to = moved_to.clone();
+        // On another drive, its inode number means another file.
+        if version.original.is_none() && self.read_sighting(version)?.is_some_and(|it| it.is_on_its_drive(&now.path)) {
+            let is_leased = version.lessor.as_ref().is_some_and(|lessor| !lessor.is_revoked);
+            let inode = version.choices.inode.filter(|_| is_leased);
+            moved_to =
+                inode.and_then(|inode| self.sources.moved.find(&now, inode, moved_to.as_ref(), self.node.clock()));
+        }
+        let path = moved_to.as_ref().unwrap_or(&now.path);
+        let missing = self.review_sighting(version, version.original.as_ref().unwrap_or(path), &files)?;
+        let (losses, has_doubt) =
+            find_losses(path, &files, &missing, version.choices.extras(), &self.sources.edited, &self.sources.renamed);
+        let doubt = match version.original {
+            _ if !has_doubt => None,
+            Some(_) => Some(Doubt::CopyLost),
+            None if version.compare_drive() == Drive::Missing => Some(Doubt::DriveMissing),
+            None => Some(Doubt::NotSeen),
+        };
+        Ok(Fate { losses, moved_to, doubt })
+    }
+
+    /// Notes where the user's files are now. Returns those that are not as they were published.
+    pub(super) fn list_absent(&self, version: &Version) -> Result<Vec<AbsentFile>, NodeProblem> {
+        let now = self.node.store().publication(version.publication.row)?.filter(|_| !self.is_dropped(version));
+        let Some(now) = now else { return Ok(Vec::new()) };
+        let files = read_files(self.node.store(), &now)?;
+        let missing = self.review_sighting(version, version.source_path(), &files)?;
+        let source = list_source_files(version.source_path(), &files);
+        let mut absent = Vec::new();
+        for (number, file) in files.iter().enumerate() {
+            let state = self.read_user_file(version, &source.locate(&file.name), file);
+            if state != FileState::Intact {
+                let name = if file.name.is_empty() { version.name() } else { &file.name };
+                absent.push(AbsentFile { name: name.to_owned(), state, is_proven: missing.contains(number) });
+            }
+        }
+        Ok(absent)
+    }
+
+    /// Notes where the files of an unchanged source are now.
+    pub(super) fn renew_sighting(&self, version: &Version) -> Result<(), NodeProblem> {
+        if let Some(now) = self.node.store().publication(version.publication.row)?.filter(|_| !self.is_dropped(version))
+        {
+            self.review_sighting(version, version.source_path(), &read_files(self.node.store(), &now)?)?;
+        }
+        Ok(())
+    }
+
+    fn read_sighting(&self, version: &Version) -> Result<Option<Sighting>, NodeProblem> {
+        let store = self.node.store();
+        let saved = store.sighting(version.publication.row)?;
+        Ok(saved.or_else(|| Some(Sighting::from_place(version.place.clone()?, store.mark()))))
+    }
+
+    /// Saves which of the user's files are at `path`, and returns those that are proven to be missing.
+    fn review_sighting(&self, version: &Version, path: &Path, files: &[Entry]) -> Result<MissingFiles, NodeProblem> {
+        let store = self.node.store();
+        let last = self.read_sighting(version)?;
+        let source = list_source_files(path, files);
+        let (missing, next) = Sighting::review(last.as_ref(), &source, store.mark(), |number, path| {
+            files.get(number).is_some_and(|file| self.read_user_file(version, path, file) == FileState::Intact)
+        });
+        let row = version.publication.row;
+        if let Some(next) = next
+            && store.sighting(row)?.as_ref() != Some(&next)
+            // A full disk must not keep a deleted file online.
+            && let Err(error) = store.set_sighting(row, &next)
+        {
+            tracing::debug!(target: "neblo", %error, "cannot save where a source is");
+        }
+        Ok(missing)
+    }
+
+    fn read_user_file(&self, version: &Version, path: &Path, file: &Entry) -> FileState {
+        match FileState::read(path, file, &self.sources.edited) {
+            // The entry describes the cleaned copy.
+            FileState::Edited if version.original.is_some() => FileState::Intact,
+            state => state,
+        }
+    }
+}
+
+/// A published file that its user no longer has as it was.
+#[derive(Debug)]
+pub(super) struct AbsentFile {
+    pub(super) name: String,
+    pub(super) state: FileState,
+    pub(super) is_proven: bool,
 }
 
 #[cfg(test)]
@@ -113,7 +243,16 @@ mod tests {
         let named =
             [("stays", "1"), ("twin", "1"), ("renamed", "2"), ("deleted", "3"), ("trashed", "4"), ("edited", "5")];
         let files = named.map(write);
-        let find = || find_losses(dir.path(), &files, Extras::default(), &Default::default(), &Default::default());
+        let source = list_source_files(dir.path(), &files);
+        let sighting = Sighting::take(&source, "database");
+        let edited = EditedFiles::default();
+        let find_with = |database| {
+            let (missing, _) = Sighting::review(sighting.as_ref(), &source, database, |number, path| {
+                FileState::read(path, &files[number], &edited) == FileState::Intact
+            });
+            find_losses(dir.path(), &files, &missing, Extras::default(), &edited, &RenamedFiles::default())
+        };
+        let find = || find_with("database").0;
         assert_eq!(find(), Losses::default());
 
         ["twin", "deleted"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());
@@ -127,5 +266,6 @@ mod tests {
 
         ["stays", "better name"].iter().for_each(|name| fs::remove_file(path(name)).unwrap());
         assert!(find().is_total);
+        assert_eq!(find_with("a restored database"), (Losses::default(), true));
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::ledger::{Ending, Event, Version};
 use crate::{
     formats::codes::link::Kind,
-    node::{mount::DriveLocation, publications::Publications},
+    node::publications::Publications,
     problem::NodeProblem,
     storage::{
         content::{Fingerprint, Outboards, Root, hash_file},
@@ -22,17 +22,19 @@ impl Publications {
     pub(super) async fn forget_earlier(&self, now: &Publication) {
         let (path, root) = (now.path.clone(), now.metadata.root);
         let at = path.clone();
-        let looking = self.node.run_at(&now.path, move || {
-            Ok((fs::metadata(&at).ok().map(|found| Fingerprint::of(&found)), DriveLocation::of_source(&at).ok()))
-        });
-        let Ok((found, place)) = looking.await else { return };
-        let is_earlier = |Version { publication: it, place: before, .. }: &Version| {
-            // The earlier file may come back with its drive.
-            let is_here = before.as_ref().is_none_or(|before| place.as_ref().is_some_and(|now| now.is_same(before)));
+        let looking = self.node.run_at(&now.path, move || Ok(fs::metadata(&at).ok().map(|it| Fingerprint::of(&it))));
+        let Ok(found) = looking.await else { return };
+        let earlier = self.list_versions(|Version { publication: it, .. }| {
             let is_outdated = it.metadata.root != root && found.is_some_and(|found| found != it.fingerprint);
-            it.path == path && it.metadata.kind == Kind::File && is_outdated && is_here
-        };
-        for Version { publication, .. } in self.list_versions(is_earlier) {
+            it.path == path && it.metadata.kind == Kind::File && is_outdated
+        });
+        for version in earlier {
+            let (publications, publication) = (self.clone(), version.publication.clone());
+            let absent = self.node.run_at(&path, move || publications.list_absent(&version)).await;
+            // The earlier file may come back with its drive.
+            if !absent.unwrap_or_default().iter().any(|file| file.is_proven) {
+                continue;
+            }
             // Another file may still have that content.
             if self.switch_to_copy(publication.row).await.unwrap_or(false) {
                 self.executor.report(publication.row, Event::SourceSwitched).await;

@@ -10,6 +10,7 @@
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | checks a keeper's copy, or brings one for a batch | `visit`, `deposits` |
 //! | takes publications back, or their consent to weak anonymity | `unpublish`, `consent` |
+//! | knows which orders would destroy a last copy | `last_copies` |
 //! | publishes thumbnails of a folder's photos | `previews` |
 //! | checks their sources | `checks`, `source_check`, `lost_sources`, `losses`, `moves` |
 //! | publishes new versions by itself | `new_versions` |
@@ -24,6 +25,7 @@ mod deposits;
 mod describing;
 mod drafts;
 mod executor;
+mod last_copies;
 mod ledger;
 mod listing;
 mod losses;
@@ -51,7 +53,9 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use self::{executor::Executor, losses::RenamedFiles, moves::MovedSources, source_check::EditedFiles};
+use self::{
+    checks::OverdueChecks, executor::Executor, losses::RenamedFiles, moves::MovedSources, source_check::EditedFiles,
+};
 use super::{
     contents::Contents, context::Context, path_locks::PathLocks, served_streams::ServedStreams, uploads::Uploads,
 };
@@ -65,6 +69,7 @@ pub(crate) struct Publications {
     served_streams: Arc<ServedStreams>,
     executor: Arc<Executor>,
     sources: Arc<Sources>,
+    overdue: Arc<OverdueChecks>,
 }
 
 /// Coordinates the work on sources, and saves reading them again. Nothing here decides what is shown.
@@ -88,9 +93,17 @@ impl Publications {
         served_streams: Arc<ServedStreams>,
     ) -> (Self, impl Future<Output = ()>) {
         let (executor, jobs) = Executor::new(node.clone());
-        let publications =
-            Self { node, contents, uploads, served_streams, executor: executor.into(), sources: Arc::default() };
+        let (overdue, finishing_checks) = OverdueChecks::new();
+        let publications = Self {
+            node,
+            contents,
+            uploads,
+            served_streams,
+            executor: executor.into(),
+            sources: Arc::default(),
+            overdue: overdue.into(),
+        };
         let _each_check_tries_again = publications.read_records().await;
-        (publications.clone(), publications.keep_offering(jobs))
+        (publications.clone(), publications.keep_offering(jobs, finishing_checks))
     }
 }

@@ -56,7 +56,7 @@ impl Publications {
         };
         let (last, request, contents) = (version.clone(), options.clone(), self.contents.clone());
         let node = self.node.clone();
-        let looking = self.node.run_at(version.source_path(), move || {
+        let looking = self.node.run_in(version.source_path(), move || {
             last.check_drive(&request)?;
             let mut scan = Scan::take_own(last.source_path(), last.choices.extras(), &contents.fetched)?;
             let is_same = Some(scan.digest()) == last.choices.digest;

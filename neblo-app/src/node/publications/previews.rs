@@ -178,7 +178,7 @@ impl Publications {
         for some in files.chunks(TIMES_AT_ONCE).map(<[_]>::to_vec) {
             times.extend(
                 self.node
-                    .run_at(folder, move || some.into_iter().filter_map(read).collect::<Result<Vec<_>, _>>())
+                    .run_in(folder, move || some.into_iter().filter_map(read).collect::<Result<Vec<_>, _>>())
                     .await?,
             );
         }

@@ -24,10 +24,12 @@ use super::{
 use crate::{
     formats::{codes::link::Kind, metadata::Metadata},
     model::{self, FileId, PublishEvent, PublishOptions},
-    node::{failure, mount::DriveLocation, publications::Publications, run_blocking},
+    node::{failure, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
+        deletion::{Sighting, SourceFiles},
+        mount::DriveLocation,
         store::{Details, Entry, Publication, PublicationRow, PublicationState, StoreError},
         thumbnails::is_photo,
         traces::{Refused, Sorts},
@@ -63,6 +65,7 @@ impl Job {
 struct Prepared {
     version: Version,
     source: Source,
+    sighting: Option<Sighting>,
 }
 
 impl Publications {
@@ -84,6 +87,7 @@ impl Publications {
                 let kept = earlier.apply_choices(&mut options)?;
                 earlier.find_last(&options).map_or(Ok(()), |last| last.check_drive(&options))?;
                 let (metadata, file) = create_metadata(&options)?;
+                publications.check_losses_are_proven(&earlier, &options)?;
                 options.file = Some(file);
                 Ok((Job { path, real_path: Some(real_path), options, metadata, earlier, cleaned: None }, kept))
             }
@@ -131,10 +135,7 @@ impl Publications {
             PublishOptions { again: false, follow: false, replace: options.replace || options.add, ..options };
         // Of two drafts for one folder, the second must see the files of the first.
         let _one_version_at_a_time = self.sources.paths.lock(Path::new(&name)).await;
-        let is_dropped = |it: &Version| it.original.is_none() && self.contents.copies.contains(&it.publication.path);
-        let is_namesake =
-            |it: &Version| is_folder && it.name() == name && it.publication.metadata.kind == Kind::Collection;
-        let earlier = Versions(self.list_versions(|it| options.replace && is_namesake(it) && is_dropped(it)));
+        let earlier = Versions(if options.replace && is_folder { self.list_dropped_albums(&name) } else { Vec::new() });
         let mut notes = earlier.apply_choices(&mut options)?;
         let metadata = add_tags(describe_unread(name.clone(), is_folder), options.list_tags())?;
         self.prepare_to_publish(&options, &events).await?;
@@ -143,28 +144,29 @@ impl Publications {
         let PublishOptions { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, later, .. } = options;
         let (last, keeps_time) = (earlier.iter().next_back().filter(|_| add).cloned(), keep_time == Some(true));
         let preparing = run_blocking(move || {
-            let (copies, scan) = (&publications.contents.copies, |path: &Path| Scan::take(path, Extras::default()));
-            let cannot_add = |error| NodeProblem::failed(format!("cannot add to {name}: {error}"));
-            let (mut renamed, mut refused) = (None, Refused::new());
-            if let Some(last) = last {
-                let merged = copies.choose_path(&name);
-                let draft = scan(&path)?;
-                notes.extend(draft.folder.iter().flat_map(|folder| folder.left_out.sentences(&path)));
-                renamed = Some(albums::merge(&scan(&last.publication.path)?, &draft, &merged).map_err(cannot_add)?);
-                (path, refused) = (merged, last.choices.refused);
-            }
+            let copies = &publications.contents.copies;
+            let mut cleaned = None;
             if clean {
-                let copy = CleanedCopy::new(&copies.choose_path(&name));
-                let (sentences, lacking) = copy.update(&scan(&path)?, keeps_time, || sender.is_closed())?;
-                for (why, names) in lacking {
-                    let all = refused.entry(why).or_default();
-                    *all = BTreeSet::from_iter(all.drain(..).chain(names)).into_iter().collect();
-                }
+                let copy = CleanedCopy::new(&copies.choose_path(&name)?);
+                let draft = Scan::take(&path, Extras::default())?;
+                let (sentences, refused) = copy.update(&draft, keeps_time, || sender.is_closed())?;
                 notes.extend(sentences);
+                cleaned = Some((keeps_time, refused));
                 path = copy.path;
             }
-            renamed.map_or(Ok(()), |renamed| renamed.finish(&path)).map_err(cannot_add)?;
-            Ok((path, notes, clean.then_some((keeps_time, refused))))
+            // The earlier files stay as they are, because nothing else may have them.
+            if let Some(Version { publication, choices, .. }) = last {
+                let draft = Scan::take(&path, Extras::default())?;
+                notes.extend(draft.folder.iter().flat_map(|folder| folder.left_out.sentences(&path)));
+                let earlier = publications.node.store().entries(publication.row)?;
+                path = copies.choose_path(&name)?;
+                albums::merge(&earlier, &draft, &path)
+                    .map_err(|error| NodeProblem::failed(format!("cannot add to {name}: {error}")))?;
+                cleaned = cleaned.filter(|_| choices.is_cleaned).map(|(keeps_time, refused)| {
+                    (keeps_time || choices.keeps_time, albums::join_refused(choices.refused, refused))
+                });
+            }
+            Ok((path, notes, cleaned))
         });
         let (path, notes, cleaned) = preparing.await?;
         warn(&events, notes).await;
@@ -233,8 +235,8 @@ impl Publications {
             None => 0,
         };
         let (publications, sender, at) = (self.clone(), events.clone(), job.path.clone());
-        let reading = self.node.run_at(&at, move || publications.read_source(job, highest, &sender));
-        let Some(Prepared { version, mut source }) = reading.await? else { return Ok(None) };
+        let reading = self.node.run_in(&at, move || publications.read_source(job, highest, &sender));
+        let Some(Prepared { version, mut source, sighting }) = reading.await? else { return Ok(None) };
         warn(events, std::mem::take(&mut source.warnings)).await;
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
@@ -266,6 +268,7 @@ impl Publications {
             attributes: Some(source.attributes),
             change_times: Some(source.change_times),
             lease: None,
+            sighting,
         };
         let mut now = version.clone();
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
@@ -332,7 +335,7 @@ impl Publications {
         let digest = Some(scan.digest());
         let mut cleaned = job.cleaned.clone();
         if options.clean && !scan.is_empty() {
-            let (copy, keeps_time) = (self.choose_cleaned_copy(&job), options.keep_time == Some(true));
+            let (copy, keeps_time) = (self.choose_cleaned_copy(&job)?, options.keep_time == Some(true));
             let (sentences, refused) = copy.update(&scan, keeps_time, || events.is_closed())?;
             notes.extend(sentences);
             cleaned = Some((keeps_time, refused));
@@ -394,6 +397,11 @@ impl Publications {
         let lessor = earlier.issue_lease(options, &metadata, self.node.today());
         let original = options.clean.then(|| path.clone());
         let place = DriveLocation::of_source(original.as_ref().unwrap_or(&read_from)).ok();
+        let names = match metadata.kind {
+            Kind::File => vec![""],
+            Kind::Collection => source.entries.iter().map(|file| file.name.as_str()).collect(),
+        };
+        let sighting = Sighting::take(&SourceFiles { path, names }, self.node.store().mark());
         let publication = Publication {
             row: 0,
             metadata,
@@ -409,6 +417,7 @@ impl Publications {
         Ok(Some(Prepared {
             version: Version { publication, choices, lessor, original, place, is_unreadable: false },
             source,
+            sighting,
         }))
     }
 
@@ -429,20 +438,16 @@ impl Publications {
     }
 
     /// Returns the cleaned copy of an earlier version, or else a new one.
-    fn choose_cleaned_copy(&self, Job { path, real_path, earlier, .. }: &Job) -> CleanedCopy {
+    fn choose_cleaned_copy(&self, Job { path, real_path, earlier, .. }: &Job) -> Result<CleanedCopy, NodeProblem> {
         let copies = &self.contents.copies;
-        let is_copy = |it: &&Version| it.original.is_some() && copies.contains(&it.publication.path);
-        earlier.iter().rev().filter(is_copy).find_map(|it| CleanedCopy::find(&it.publication.path)).unwrap_or_else(
-            || {
-                // Secrets and lock files are known by their real names.
-                let name = real_path
-                    .as_ref()
-                    .unwrap_or(path)
-                    .file_name()
-                    .map_or(UNNAMED.into(), |name| name.to_string_lossy());
-                CleanedCopy::new(&copies.choose_path(&name))
-            },
-        )
+        let mut cleaned =
+            earlier.iter().rev().filter(|it| it.original.is_some() && copies.contains(&it.publication.path));
+        if let Some(copy) = cleaned.find_map(|it| CleanedCopy::find(&it.publication.path)) {
+            return Ok(copy);
+        }
+        // Secrets and lock files are known by their real names.
+        let name = real_path.as_ref().unwrap_or(path).file_name().map_or(UNNAMED.into(), |name| name.to_string_lossy());
+        Ok(CleanedCopy::new(&copies.choose_path(&name)?))
     }
 
     /// Lists the files of the last version that have not changed since. Only the others are read for the next.

@@ -40,13 +40,13 @@ impl Publications {
         reading.await
     }
 
-    pub(super) async fn keep_offering(self, mut jobs: Jobs) {
+    pub(super) async fn keep_offering(self, mut jobs: Jobs, overdue_checks: impl Future<Output = ()>) {
         let jobs = stream::poll_fn(move |cx| jobs.poll_recv(cx));
         let permits = [MAX_CHECKS, MAX_VISITS, 1].map(Semaphore::new);
         let working = jobs.for_each_concurrent(None, |(row, job)| self.run_job(row, job, &permits)).boxed();
         let watching =
             [self.keep_running_rounds().boxed(), self.keep_reporting_sessions().boxed(), self.keep_checking().boxed()];
-        tokio::join!(join_all(watching), working, self.keep_withdrawing(), self.keep_previews());
+        tokio::join!(join_all(watching), working, overdue_checks, self.keep_withdrawing(), self.keep_previews());
     }
 
     /// Thousands of jobs may wait for their permits, so each takes its memory only then.

@@ -5,12 +5,15 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use neblo_platform::disks::open_folder;
+use neblo_platform::disks::{list_mounts, open_folder};
 
 use crate::{
     node::fetched::Fetched,
     problem::{Code, NodeProblem},
-    storage::content::{Collection, Extras, Foreign, Root, Stamp},
+    storage::{
+        content::{Collection, Extras, Foreign, Root, Stamp},
+        store::Entry,
+    },
 };
 
 /// A file that has changed less than this time ago may still be written to. A program that copies photos writes far more often.
@@ -48,6 +51,20 @@ impl Scan {
     pub(super) fn take_own(path: &Path, extras: Extras, fetched: &Fetched) -> Result<Self, NodeProblem> {
         let mut filter = fetched.create_filter(path)?;
         Self::take_with(path, extras, &mut |path, is_folder| filter.judge(path, is_folder))
+    }
+
+    /// Scans a source without touching the drives inside it, unless they have some of its `published` files. Those may hang.
+    pub(super) fn take_around(path: &Path, extras: Extras, published: &[Entry]) -> Result<Self, NodeProblem> {
+        let real_path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let mut others = Vec::new();
+        for mount in list_mounts() {
+            if let Ok(inside) = mount.strip_prefix(&real_path)
+                && published.iter().all(|file| !Path::new(&file.name).starts_with(inside))
+            {
+                others.push(path.join(inside));
+            }
+        }
+        Self::take_with(path, extras, &mut |path, _| others.iter().any(|it| it == path).then_some(Foreign::Fetched))
     }
 
     fn take_with(

@@ -22,6 +22,7 @@ use crate::{
     problem::NodeProblem,
     storage::{
         content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
+        deletion::{Proof, delete_file},
         store::{Entry, Publication, PublicationRow},
     },
     streams::transfer::{Catalogue, Status},
@@ -239,7 +240,7 @@ impl Catalogue for Offered {
         match error {
             ContentError::SourceChanged { path, .. } => self.publications.sources.edited.note(path, root),
             // The next check of the source rebuilds it.
-            ContentError::OutboardDamaged { outboard, .. } => drop(std::fs::remove_file(outboard)),
+            ContentError::OutboardDamaged { outboard, .. } => drop(delete_file(outboard, Proof::Scratch)),
             _ => {}
         }
         // A folder may have lost all its files, and each request for one fails.

@@ -50,12 +50,14 @@ impl EditedFiles {
 }
 
 /// Checks the source of `publication`. If only a file's times have changed, it reads the file again. Blocks on the disk.
+///
+/// Also returns the sum of its files' ctimes.
 pub(super) fn check_source(
     publication: &Publication,
     store: &Store,
     outboards: &Outboards,
     edited: &EditedFiles,
-) -> Result<SourceState, StoreError> {
+) -> Result<(SourceState, i64), StoreError> {
     let Publication { row, path, fingerprint, metadata, .. } = publication;
     let saved_times = store.change_times(*row)?;
     let mut times = Vec::new();
@@ -76,7 +78,7 @@ pub(super) fn check_source(
     if times != saved_times {
         store.set_change_times(*row, &times)?;
     }
-    Ok(state)
+    Ok((state, times.into_iter().fold(0, i64::wrapping_add)))
 }
 
 fn check_folder(

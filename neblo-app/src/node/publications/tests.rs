@@ -13,11 +13,11 @@ use crate::{
     frontend::api::{self, PublishEvent, PublishRequest},
     node::{
         Node,
-        mount::DriveLocation,
         tests::{node, start_founder, start_node},
     },
     storage::{
         content::{Extras, hash_file},
+        deletion::{Sighting, SourceFiles},
         store::{Details, Publication, PublicationState},
     },
     tasks,
@@ -58,7 +58,9 @@ fn write_file(node: &Node, path: std::path::PathBuf, name: &str, bytes: &[u8]) -
 
 fn save(node: &Node, publication: &Publication) -> (i64, Option<Publication>) {
     let executor = &node.service.publications.executor;
-    let saved = executor.take_turn(|turn| save_publication(turn, publication.clone(), &[], &Details::default()));
+    let source = SourceFiles { path: &publication.path, names: vec![""] };
+    let details = Details { sighting: Sighting::take(&source, node.data.store().mark()), ..Details::default() };
+    let saved = executor.take_turn(|turn| save_publication(turn, publication.clone(), &[], &details));
     saved.inspect(|(row, _)| drop(executor.take_turn(|turn| turn.read(*row)))).unwrap()
 }
 
@@ -269,18 +271,15 @@ fn a_file_on_a_missing_drive_is_not_an_earlier_version() {
         let node = start_node(&net, dir.path()).await;
         let (publications, path) = (&node.service.publications, dir.path().join("a.txt"));
         let [first, second] = ["1", "22"].map(|text| save_file(&node, &path, text.as_bytes()));
-        let set_place = |place: serde_json::Value| {
-            publications.node.store().set_publication_place(first.row, &place.to_string()).unwrap();
-            publications.executor.take_turn(|turn| turn.read(first.row)).unwrap();
-        };
-        let mut place = serde_json::to_value(DriveLocation::of_source(&path).unwrap()).unwrap();
-        let mounts = place["mounts"].as_u64().unwrap();
-        place["mounts"] = (mounts + 1).into();
-        set_place(place.clone());
+        let store = publications.node.store();
+        let seen = store.sighting(first.row).unwrap().unwrap();
+        let mut elsewhere = serde_json::to_value(&seen).unwrap();
+        elsewhere["drives"][""]["drive"] = "another".into();
+        elsewhere["drives"][""]["mounts"] = 99.into();
+        store.set_sighting(first.row, &serde_json::from_value(elsewhere).unwrap()).unwrap();
         publications.forget_earlier(&second).await;
-        assert_eq!(publications.node.store().publications().unwrap().len(), 2);
-        place["mounts"] = mounts.into();
-        set_place(place);
+        assert_eq!(store.publications().unwrap().len(), 2);
+        store.set_sighting(first.row, &seen).unwrap();
         publications.forget_earlier(&second).await;
         assert_eq!(publications.node.store().publications().unwrap(), [second]);
     });

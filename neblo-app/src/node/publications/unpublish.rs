@@ -26,14 +26,9 @@ impl Publications {
     pub(crate) async fn unpublish(&self, request: UnpublishOptions) -> Result<UnpublishResult, NodeProblem> {
         let target = self.node.parse_target(&request.target)?;
         let root = *target.root();
-        let mut chosen = self.list_versions(|it| it.publication.metadata.root == root);
-        let own: BTreeSet<_> = chosen.iter().filter_map(|it| Some(it.lessor.as_ref()?.key)).collect();
-        // If the name in the link is published, only that one is meant.
-        if let Target::Link(link) = &target
-            && chosen.iter().any(|it| it.name() == link.name)
-        {
-            chosen.retain(|it| it.name() == link.name);
-        }
+        let same_content = self.list_versions(|it| it.publication.metadata.root == root);
+        let own: BTreeSet<_> = same_content.iter().filter_map(|it| Some(it.lessor.as_ref()?.key)).collect();
+        let chosen = self.list_meant(&target);
         if chosen.is_empty() {
             return if request.later == Some(false) {
                 self.hasten_revocations(root).await
@@ -94,6 +89,17 @@ impl Publications {
             reason: self.node.explain_delay(key),
         });
         Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept: kept.chain(other).collect() })
+    }
+
+    /// Lists the publications of a content. If the name in a link is published, only that one is meant.
+    pub(super) fn list_meant(&self, target: &Target) -> Vec<Version> {
+        let mut meant = self.list_versions(|it| it.publication.metadata.root == *target.root());
+        if let Target::Link(link) = target
+            && meant.iter().any(|it| it.name() == link.name)
+        {
+            meant.retain(|it| it.name() == link.name);
+        }
+        meant
     }
 
     /// Sends the revocations of a listed copy at once, which an earlier call has left to a batch.

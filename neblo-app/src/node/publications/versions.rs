@@ -14,9 +14,9 @@ use crate::{
         },
     },
     model::{PublishOptions, write_warning},
-    node::mount::Drive,
     problem::{Code, NextStep, NodeProblem},
     storage::{
+        mount::Drive,
         store::{Publication, Store},
         traces::Sorts,
     },
@@ -58,6 +58,13 @@ impl Version {
         let path = self.source_path();
         let folder = if self.publication.metadata.kind == Kind::File { path.parent().unwrap_or(path) } else { path };
         self.place.as_ref().map_or(Drive::Same, |before| Drive::compare(folder, before))
+    }
+
+    /// Whether a new version of its path with these options may take it back, or end its copies.
+    pub(super) fn may_end_with(&self, options: &PublishOptions) -> bool {
+        let is_always_replaced = self.original.is_some() || self.choices.follow || self.choices.is_later;
+        let is_replaced = options.again || options.replace || options.follow || options.clean || options.is_unlisted();
+        is_always_replaced || is_replaced || options.no_copies || options.no_dates && !self.choices.no_dates
     }
 
     /// Refuses a new version that may come from other files than the user means. Blocks on the disk.

@@ -6,11 +6,13 @@
 //! | reports its state | `status` |
 //! | takes choices that hold at once | `preferences` |
 //! | gives consent to weak anonymity, and takes it back | `consent` |
+//! | says which last copies an order would destroy | `last_copies` |
 //! | invites friends, and takes invitations back | `circle` |
 //! | ends when a command asks for it | `shutdown` |
 
 mod circle;
 mod consent;
+mod last_copies;
 mod operations;
 mod preferences;
 mod shutdown;

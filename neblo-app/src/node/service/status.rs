@@ -75,6 +75,8 @@ impl Service {
                 self.publications.list_waits(),
             ]
             .concat(),
+            doubts: self.publications.list_doubts(),
+            unknown_copies: self.publications.describe_unknown_copies(),
             observers: Vec::new(),
             unreadable_publications: self.publications.count_unreadable(),
             next_batch: self.publications.has_any_for_later().then(|| self.node.find_next_batch()),

@@ -5,6 +5,7 @@ use std::{fs, ops::Range, path::PathBuf, sync::Arc};
 use parking_lot::Mutex;
 
 use super::{Attributes, MAX_SMALL, PartError, PartFile, Root, Sink, SmallFile};
+use crate::storage::deletion::{Proof, delete_file};
 
 /// Opens a file in a folder of the node's own. `None` if it is complete. Blocks on the disk.
 pub(crate) fn open_folder_file(
@@ -40,7 +41,7 @@ pub(crate) fn open_readable_file(
         FolderFile { sink: Arc::new(SmallFile::new(path, root, len, attributes.unwrap_or_default())?), large: None }
     } else {
         // After a crash, something else may have the final name.
-        let _ = fs::remove_file(&path);
+        let _ = delete_file(&path, Proof::Scratch);
         let part = PartFile::open(&path, root, len, false)?;
         attributes.iter().for_each(|attributes| part.set_described(*attributes));
         let large = Arc::new(LargeFile { part, is_finished: Mutex::new(false) });

@@ -20,6 +20,7 @@ use super::{
     Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Positioned, Root, SourceFile,
     archive, secret, sparse::SparseReader, tree,
 };
+use crate::storage::deletion::{Proof, delete_file};
 
 /// Name of the folder in the data directory.
 const FOLDER: &str = "outboards";
@@ -151,7 +152,7 @@ impl Outboards {
     /// Deletes the tree, the manifest and the thumbnail of `root`, if any.
     pub fn remove(&self, root: &Root) -> Result<(), ContentError> {
         for path in [self.path(root), self.manifest_path(root), self.thumbnail_path(root)] {
-            match fs::remove_file(&path) {
+            match delete_file(&path, Proof::Scratch) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(ContentError::read("remove", &path, error));
                 }
@@ -179,7 +180,8 @@ impl Outboards {
                 })
                 .is_some_and(|hex| hex::decode_to_slice(hex, &mut root).is_ok() && keep(&root));
             if !wanted {
-                fs::remove_file(entry.path()).map_err(|e| ContentError::read("remove", &entry.path(), e))?;
+                delete_file(entry.path(), Proof::Scratch)
+                    .map_err(|e| ContentError::read("remove", &entry.path(), e))?;
                 removed = removed.saturating_add(1);
             }
         }

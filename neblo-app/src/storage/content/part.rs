@@ -32,7 +32,13 @@ use super::{
     Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, slice, small, sparse::write_sparse,
     verify_file,
 };
-use crate::{formats::cbor, storage::locked_file::LockedFile};
+use crate::{
+    formats::cbor,
+    storage::{
+        deletion::{Proof, delete_file},
+        locked_file::LockedFile,
+    },
+};
 
 pub use error::PartError;
 pub(crate) use names::{is_partial, list_parts};
@@ -218,7 +224,7 @@ impl PartFile {
             return Err(moved);
         }
         // The file is complete, so a leftover ranges file is not an error.
-        if let Err(error) = fs::remove_file(&self.ranges_path)
+        if let Err(error) = delete_file(&self.ranges_path, Proof::Scratch)
             && error.kind() != io::ErrorKind::NotFound
         {
             tracing::warn!(%error, "cannot remove the progress of a finished download");
@@ -267,7 +273,7 @@ impl PartFile {
             return Ok(());
         }
         for path in [&part, &ranges] {
-            match fs::remove_file(path) {
+            match delete_file(path, Proof::Order) {
                 Err(e) if !is_missing(&e) => return Err(PartError::io("remove", path, e)),
                 _ => {}
             }
@@ -366,7 +372,7 @@ impl Sink for PartFile {
 /// Removes the files of a download without data.
 fn remove_empty(paths: &[&PathBuf]) {
     for path in paths {
-        if let Err(error) = fs::remove_file(path) {
+        if let Err(error) = delete_file(path, Proof::Scratch) {
             tracing::debug!(path = %path.display(), %error, "cannot remove an empty download");
         }
     }

@@ -4,7 +4,7 @@
 //! is complete. When its download resumes, its files are checked again.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io,
     ops::Range,
     path::{Path, PathBuf},
@@ -13,6 +13,7 @@ use std::{
 use neblo_platform::attributes::mark_as_downloaded;
 
 use super::{Attributes, MemoryTarget, PartError, Root, Sink, write_sparse};
+use crate::storage::deletion::{Proof, delete_file};
 
 /// Longest small file.
 pub const MAX_SMALL: u64 = 1 << 20;
@@ -46,7 +47,7 @@ impl SmallFile {
             }
             Err(error) => {
                 // A partly written small file is useless and takes space.
-                let _ = fs::remove_file(&self.path);
+                let _ = delete_file(&self.path, Proof::Scratch);
                 Err(PartError::write(self.path.parent().unwrap_or(&self.path), self.len(), error))
             }
         }
@@ -89,6 +90,8 @@ impl Sink for SmallFile {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::storage::content::{Content, MemoryContent, empty_root};
 

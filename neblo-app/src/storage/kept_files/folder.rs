@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use neblo_durable::{remove_file, replace_file, sync_all_below, sync_folder_of};
+use neblo_durable::{replace_file, sync_all_below, sync_folder_of};
 use neblo_platform::{file_id::identify, rename::rename};
 
 use super::{KeptFiles, ignore_missing, parse_hash, read_file};
@@ -13,7 +13,10 @@ use crate::{
         kept_copy::{Label, MAX_LABEL},
         lease::LeaseKey,
     },
-    storage::content::{find_root, is_partial},
+    storage::{
+        content::{find_root, is_partial},
+        deletion::{Proof, delete, delete_file},
+    },
 };
 
 /// A keeper leaves a twentieth of its disk free, but no more than this.
@@ -74,7 +77,11 @@ impl KeptFolder {
     }
 
     pub(crate) fn remove_label(&self) -> io::Result<()> {
-        remove_file(&self.0.join(LABEL))
+        let label = self.0.join(LABEL);
+        match delete_file(&label, Proof::Ended) {
+            Ok(()) => sync_folder_of(&label),
+            failed => ignore_missing(failed),
+        }
     }
 
     /// Deletes all copies, and the folder unless somebody has put something else there. Fails if the folder is missing.
@@ -104,7 +111,7 @@ impl KeptFolder {
         };
         let copied = copy_all().and_then(|()| sync_folder_of(&other.0));
         for path in created.iter().filter(|_| copied.is_err()) {
-            let _is_gone = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
+            let _is_gone = delete(path, Proof::Duplicate);
         }
         copied
     }
@@ -132,7 +139,7 @@ impl KeptFolder {
             {
                 let temporary = to.with_extension("new");
                 created.push(temporary.clone());
-                ignore_missing(fs::remove_file(&temporary))?;
+                ignore_missing(delete_file(&temporary, Proof::Scratch))?;
                 self.add_file(&from, &temporary).and_then(|()| rename(&temporary, &to))?;
             }
         }

@@ -3,6 +3,7 @@
 //! Methods block on the disk for a short time. Async code uses [`Store::run`].
 
 mod consents;
+mod copies;
 mod downloads;
 mod follows;
 mod kept;
@@ -23,7 +24,7 @@ use std::{
 
 use neblo_behaviour::Clock;
 use neblo_platform::{
-    file_id::{Id, identify, identify_open},
+    file_id::{Id, identify, identify_open, read_creation_time},
     paths::{decode_path, encode_path},
     rights::create_private_options,
 };
@@ -32,6 +33,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, Tr
 
 use crate::tasks;
 
+pub(crate) use copies::PREVIEWS_ENDING;
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use follows::Follow;
 pub(crate) use kept::RefusedCopy;
@@ -126,6 +128,8 @@ struct Shared {
     path: PathBuf,
     /// The file at this path when it was opened.
     file: Id,
+    /// Tells that file from its copies, also after a restart of the computer.
+    mark: String,
     connection: Mutex<Connection>,
     clock: Clock,
 }
@@ -142,7 +146,8 @@ impl Store {
         let file = create_private(&path).map_err(|source| StoreError::Open { path: path.clone(), source })?;
         let mut connection = connect(&path).map_err(|e| convert_error(&path, e))?;
         schema::prepare(&mut connection, &path)?;
-        Ok(Self { shared: Arc::new(Shared { path, file, connection: Mutex::new(connection), clock }) })
+        let mark = format!("{} {}", file.1, read_creation_time(&path).unwrap_or_default());
+        Ok(Self { shared: Arc::new(Shared { path, file, mark, connection: Mutex::new(connection), clock }) })
     }
 
     /// Runs `work` on a thread that may block.
@@ -164,6 +169,11 @@ impl Store {
     /// older one.
     pub(crate) fn is_in_place(&self) -> bool {
         is_in_place(&self.shared.path, self.shared.file)
+    }
+
+    /// Identifies the file of the database. A restored backup has another mark.
+    pub(crate) fn mark(&self) -> &str {
+        &self.shared.mark
     }
 
     pub(crate) fn clock(&self) -> &Clock {

@@ -6,10 +6,13 @@ use std::path::{Path, PathBuf};
 use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 
 use super::withdrawals::adopt_key;
-use super::{Store, StoreError, decode_path, encode_path};
+use super::{Store, StoreError, encode_path};
 use crate::{
     formats::{cbor, metadata::Metadata},
-    storage::content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
+    storage::{
+        content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
+        deletion::Sighting,
+    },
 };
 
 /// Most files and folders that a user can publish. The protocol allows more publications.
@@ -111,6 +114,7 @@ pub(crate) struct Details {
     pub(crate) change_times: Option<Vec<i64>>,
     /// Lets keepers hold a copy.
     pub(crate) lease: Option<String>,
+    pub(crate) sighting: Option<Sighting>,
 }
 
 /// Longest encoding of the ctimes of all files in a publication. Each takes at most 9 bytes.
@@ -144,12 +148,12 @@ impl Store {
             tx.execute("DELETE FROM publications WHERE id = ?", [publication.row])?;
             tx.execute(
                 "INSERT INTO publications (id, root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created,
-                     state, allow_weak, copy, original, real_path, place, upkeep, attributes, change_times, lease)
-                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                     state, allow_weak, copy, original, real_path, place, upkeep, attributes, change_times, lease, sighting)
+                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
                 params![
                     (publication.row != 0).then_some(publication.row),
                     &publication.metadata.root[..],
-                    encode_path(&publication.path),
+                    self.encode_source(&publication.path),
                     publication.fingerprint.mtime_ns,
                     publication.fingerprint.len.cast_signed(),
                     metadata,
@@ -158,14 +162,15 @@ impl Store {
                     if publication.created == 0 { self.unix_now() } else { publication.created },
                     publication.state.code(),
                     publication.allow_weak,
-                    publication.copy.as_deref().map(encode_path),
-                    details.original.as_deref().map(encode_path),
+                    publication.copy.as_deref().map(|path| self.encode_source(path)),
+                    details.original.as_deref().map(|path| self.encode_source(path)),
                     details.real_path.as_deref().map(encode_path),
                     details.place,
                     details.choices,
                     attributes,
                     change_times,
                     details.lease,
+                    details.sighting.as_ref().map(encode_sighting),
                 ],
             )?;
             let row = tx.last_insert_rowid();
@@ -177,7 +182,7 @@ impl Store {
                 insert.execute(params![
                     row,
                     entry.name,
-                    encode_path(&entry.path),
+                    self.encode_source(&entry.path),
                     &entry.root[..],
                     entry.fingerprint.len.cast_signed(),
                     entry.fingerprint.mtime_ns,
@@ -194,7 +199,7 @@ impl Store {
             tx.execute("UPDATE publications SET copy = NULL WHERE id = ?", [row])?;
             copy.optional()
         })?;
-        Ok(taken.flatten().map(|path| decode_path(&path)))
+        Ok(taken.flatten().map(|path| self.decode_source(&path)))
     }
 
     /// All publications, oldest first.
@@ -214,7 +219,7 @@ impl Store {
 
     /// All publications that are read from a path, oldest first.
     pub fn publications_at(&self, path: &Path) -> Result<Vec<Publication>, StoreError> {
-        self.select_publications("WHERE path = ?", [encode_path(path)])
+        self.select_publications("WHERE path = ?", [self.encode_source(path)])
     }
 
     /// All publications of the user's file or folder, oldest first. Cleaned copies count, and so do other spellings of the path.
@@ -227,7 +232,7 @@ impl Store {
     /// The user's file or folder, if the publication is a cleaned copy of it.
     pub(crate) fn publication_original(&self, row: PublicationRow) -> Result<Option<PathBuf>, StoreError> {
         let saved: Option<Vec<u8>> = self.read_value("SELECT original FROM publications WHERE id = ?", [row])?;
-        Ok(saved.as_deref().map(decode_path))
+        Ok(saved.map(|path| self.decode_source(&path)))
     }
 
     /// The ctime of each file when it was hashed, in the order of their names. Earlier releases saved none.
@@ -255,7 +260,7 @@ impl Store {
     pub fn entries(&self, row: PublicationRow) -> Result<Vec<Entry>, StoreError> {
         self.read(|db| {
             db.prepare(&format!("SELECT {ENTRY_COLUMNS} FROM collection_entries WHERE publication = ? ORDER BY name"))?
-                .query_map([row], read_entry)?
+                .query_map([row], |row| self.read_entry(row))?
                 .collect()
         })
     }
@@ -268,7 +273,7 @@ impl Store {
                 "SELECT {ENTRY_COLUMNS} FROM collection_entries INDEXED BY entries_by_root
                  WHERE root = ? AND publication = ? AND name > ? ORDER BY name LIMIT 1"
             );
-            db.prepare_cached(&sql)?.query_row(params![&root[..], row, after], read_entry).optional()
+            db.prepare_cached(&sql)?.query_row(params![&root[..], row, after], |row| self.read_entry(row)).optional()
         })
     }
 
@@ -302,10 +307,16 @@ impl Store {
         self.read_value("SELECT place FROM publications WHERE id = ?", [row])
     }
 
-    /// Saves that.
-    #[cfg(test)]
-    pub(crate) fn set_publication_place(&self, row: PublicationRow, place: &str) -> Result<(), StoreError> {
-        self.execute("UPDATE publications SET place = ? WHERE id = ?", params![place, row]).map(drop)
+    /// Says where the node has last seen the user's files. `None` if it has saved nothing readable.
+    pub(crate) fn sighting(&self, row: PublicationRow) -> Result<Option<Sighting>, StoreError> {
+        let saved: Option<String> = self.read_value("SELECT sighting FROM publications WHERE id = ?", [row])?;
+        Ok(saved.and_then(|saved| serde_json::from_str(&saved).ok()))
+    }
+
+    /// Saves that. If a power cut undoes it, the node looks again.
+    pub(crate) fn set_sighting(&self, row: PublicationRow, sighting: &Sighting) -> Result<(), StoreError> {
+        let sql = "UPDATE publications SET sighting = ? WHERE id = ?";
+        self.write_lazily(|tx| tx.execute(sql, params![encode_sighting(sighting), row]).map(drop))
     }
 
     /// The options with which the node publishes a source again, as it has saved them.
@@ -396,13 +407,22 @@ impl Store {
         self.read(|db| count(db, "SELECT count(*) FROM publications"))
     }
 
+    fn read_entry(&self, row: &Row<'_>) -> rusqlite::Result<Entry> {
+        Ok(Entry {
+            name: row.get(0)?,
+            path: self.decode_source(&row.get::<_, Vec<u8>>(1)?),
+            root: row.get(2)?,
+            fingerprint: Fingerprint { len: row.get::<_, i64>(3)?.cast_unsigned(), mtime_ns: row.get(4)? },
+        })
+    }
+
     fn decode_publication(&self, columns: Columns) -> Result<Publication, StoreError> {
         let damaged = || self.row_error("publication");
         Ok(Publication {
             row: columns.row,
             metadata: Metadata::decode(&columns.metadata).map_err(|_| damaged())?,
-            path: decode_path(&columns.path),
-            copy: columns.copy.as_deref().map(decode_path),
+            path: self.decode_source(&columns.path),
+            copy: columns.copy.map(|path| self.decode_source(&path)),
             fingerprint: columns.fingerprint,
             secret_key: columns.secret_key,
             expiry_day: columns.expiry_day,
@@ -446,11 +466,7 @@ fn read_columns(row: &Row<'_>) -> rusqlite::Result<Columns> {
     })
 }
 
-fn read_entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
-    Ok(Entry {
-        name: row.get(0)?,
-        path: decode_path(&row.get::<_, Vec<u8>>(1)?),
-        root: row.get(2)?,
-        fingerprint: Fingerprint { len: row.get::<_, i64>(3)?.cast_unsigned(), mtime_ns: row.get(4)? },
-    })
+fn encode_sighting(sighting: &Sighting) -> String {
+    // Writing such a struct never fails.
+    serde_json::to_string(sighting).unwrap_or_default()
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rusqlite::{Connection, TransactionBehavior};
 
-use super::{StoreError, convert_error};
+use super::{StoreError, convert_error, copies::make_paths_relative};
 
 /// Each step migrates from the `user_version` of its index to the next. New steps go at the end.
 pub(super) const MIGRATIONS: &[&str] = &[
@@ -168,7 +168,16 @@ pub(super) const MIGRATIONS: &[&str] = &[
 ",
     // The same records as in the kept folder, whose disk may be missing. The keeper moves the rows of `kept_copies` here.
     "CREATE TABLE kept_records (lease BLOB PRIMARY KEY, record BLOB NOT NULL) STRICT;",
+    "
+    -- The drives on which the node has last seen the user's files.
+    ALTER TABLE publications ADD COLUMN sighting TEXT;
+    -- The entries of `copies/` that this database has made.
+    CREATE TABLE copies (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
+",
 ];
+
+/// The first schema that names the node's own copies by relative paths.
+const RELATIVE_PATHS: u32 = 15;
 
 /// Checks an opened database and migrates its schema.
 pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), StoreError> {
@@ -200,6 +209,9 @@ fn migrate(connection: &mut Connection, path: &Path) -> Result<(), StoreError> {
     for (step, version) in MIGRATIONS.iter().zip(1u32..).skip(done) {
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(convert)?;
         transaction.execute_batch(step).map_err(convert)?;
+        if version == RELATIVE_PATHS {
+            make_paths_relative(&transaction).map_err(convert)?;
+        }
         transaction.pragma_update(None, "user_version", version).map_err(convert)?;
         transaction.commit().map_err(convert)?;
     }

@@ -14,9 +14,13 @@ use neblo_platform::{
 
 use super::{super::destination::is_file, Item, Missing, staging::sort_staging};
 use crate::{
-    node::{downloads::drives::OpenFolder, mount::is_empty_folder},
+    node::downloads::drives::OpenFolder,
     problem::{Code, NextStep, NodeProblem},
-    storage::content::{MAX_SMALL, PartFile, check_space, consume},
+    storage::{
+        content::{MAX_SMALL, PartFile, check_space, consume},
+        deletion::{Proof, delete_file},
+        mount::is_empty_folder,
+    },
 };
 
 /// Longest path that every disk takes. Longer ones are tried first, because some encrypted file systems refuse them.
@@ -131,7 +135,7 @@ pub(super) fn find_obstacle(item: &Item, folder: &Path) -> Option<String> {
     }
     let tried = made.and_then(|()| File::create_new(&path)).and_then(|file| {
         let checked = check_length(&file, &path, len);
-        fs::remove_file(&path).and(checked)
+        delete_file(&path, Proof::Scratch).and(checked)
     });
     match tried.map_err(|error| error.kind()) {
         Err(io::ErrorKind::InvalidInput | io::ErrorKind::InvalidFilename) => {

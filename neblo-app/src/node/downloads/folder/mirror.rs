@@ -31,10 +31,16 @@ use super::{
     written::{Mark, State, Written},
 };
 use crate::{
-    formats::names::{MAX_NAME, fold},
-    node::mount::remove_empty_folders,
+    formats::{
+        names::list_folders_above,
+        names::{MAX_NAME, fold},
+    },
     problem::NodeProblem,
-    storage::content::{ManifestEntry, Root, Stamp, find_root, walk},
+    storage::{
+        content::{ManifestEntry, Root, Stamp, find_root, walk},
+        deletion::{Proof, delete_file, delete_folder},
+        mount::remove_empty_folders,
+    },
 };
 
 /// Marks the publisher's file beside one of the user.
@@ -215,7 +221,7 @@ impl Mirror {
             .map_err(|error| NodeProblem::failed(format!("cannot write to {}: {error}", folder.display())))?;
         self.settle_marks();
         save(&self.written)?;
-        let removed = fs::remove_dir_all(&self.staging).or_else(ignore_missing);
+        let removed = delete_folder(&self.staging, Proof::Scratch).or_else(ignore_missing);
         removed.map_err(|error| NodeProblem::failed(format!("cannot delete {}: {error}", self.staging.display())))?;
         Ok(outcome)
     }
@@ -286,7 +292,8 @@ impl Mirror {
         match self.rename_to_place(&staged, place, taken, outcome) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let copy = copy_beside(&staged, &self.base.join(place))?;
-                self.rename_to_place(&copy, place, taken, outcome).inspect_err(|_| _ = fs::remove_file(&copy))?;
+                self.rename_to_place(&copy, place, taken, outcome)
+                    .inspect_err(|_| _ = delete_file(&copy, Proof::Duplicate))?;
                 sync_folder_of(&copy)
             }
             renamed => renamed,
@@ -387,11 +394,6 @@ impl Mirror {
     }
 }
 
-/// Lists the folders above `path`, the topmost first.
-fn list_folders_above(path: &str) -> impl DoubleEndedIterator<Item = &str> {
-    path.match_indices('/').filter_map(|(at, _)| path.get(..at))
-}
-
 /// Lists `a (label).txt`, `a (label 2).txt` and so on, without the paths that the version needs.
 fn list_other_names<'a>(path: &'a str, label: &'a str, taken: &'a BTreeSet<String>) -> impl Iterator<Item = String> {
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
@@ -417,7 +419,7 @@ fn copy_file(from: &Path, to: &Path, item: &Item) -> io::Result<()> {
     let copied = File::open(from).and_then(|mut file| io::copy(&mut file, &mut copy));
     if copied.is_err() || find_root(to) != Some(item.entry.root) {
         drop(copy);
-        return fs::remove_file(to).and(copied).and(Err(io::Error::other("the file has changed")));
+        return delete_file(to, Proof::Scratch).and(copied).and(Err(io::Error::other("the file has changed")));
     }
     // Some file systems have no attributes.
     let _ = item.attributes.unwrap_or_default().apply(&copy);

@@ -8,9 +8,12 @@ use neblo_platform::rename::rename_new;
 
 use super::Item;
 use crate::{
-    node::mount::remove_empty_folders,
     problem::{NextStep, NodeProblem},
-    storage::content::{ManifestEntry, PartialData, Root, find_root, is_partial},
+    storage::{
+        content::{ManifestEntry, PartialData, Root, find_root, is_partial},
+        deletion::{Proof, delete_file, delete_folder},
+        mount::remove_empty_folders,
+    },
 };
 
 /// Data that a wanted file needs under another name.
@@ -80,7 +83,7 @@ fn sort(staging: &Path, wanted: &[Item]) -> io::Result<BTreeSet<String>> {
     let moved = spares.into_iter().enumerate().map(|(number, spare)| spare.move_to(&aside.join(number.to_string())));
     let mut spares: Vec<_> = moved.filter_map(Result::ok).collect();
     for (path, _) in found.iter().filter(|(path, _)| !in_place.contains(path)) {
-        fs::remove_file(path).or_else(ignore_missing)?;
+        delete_file(path, Proof::Scratch).or_else(ignore_missing)?;
     }
     prune(staging);
     spares.sort_by_key(|spare| matches!(spare, Spare::Partial(_)));
@@ -93,7 +96,7 @@ fn sort(staging: &Path, wanted: &[Item]) -> io::Result<BTreeSet<String>> {
             complete.insert(entry.path.clone());
         }
     }
-    fs::remove_dir_all(aside).or_else(ignore_missing).map(|()| complete)
+    delete_folder(aside, Proof::Scratch).or_else(ignore_missing).map(|()| complete)
 }
 
 /// Removes empty folders. One may have the name of a file in this version.

@@ -20,9 +20,9 @@ use super::{
 };
 use crate::{
     formats::codes::link::Kind,
-    node::{downloads::Downloads, mount::DriveLocation},
+    node::downloads::Downloads,
     problem::{Code, NodeProblem},
-    storage::{content::ManifestEntry, store::DownloadId},
+    storage::{content::ManifestEntry, mount::DriveLocation, store::DownloadId},
     streams::transfer::Fetcher,
 };
 

@@ -18,10 +18,11 @@ use super::{
 };
 use crate::{
     formats::codes::link::{Kind, Link, Target},
-    node::{downloads::Downloads, mount::is_empty_folder},
+    node::downloads::Downloads,
     problem::{Code, NodeProblem},
     storage::{
         content::{Extras, Outboards, Root},
+        mount::is_empty_folder,
         store::{Download, DownloadId, DownloadState, Follow, NewDownload},
     },
 };

@@ -146,7 +146,7 @@ impl Copies {
         let mut untidy = BTreeSet::from_iter(keys);
         untidy.extend(copies.keys().map(|id| id.key));
         // The database may come from a backup, with less room than the copies have had since.
-        let is_outdated = has_unknown && label.as_ref().is_some_and(|it| it.owner == self.owner);
+        let is_outdated = has_unknown && label.as_ref().is_some_and(|it| self.is_owner(folder, it));
         let held = copies.values().filter(|it| it.standing != Standing::Removed);
         let used = held.map(|it| it.space).fold(0, u64::saturating_add);
         let size =

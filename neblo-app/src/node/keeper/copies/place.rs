@@ -33,13 +33,13 @@ const MAX_LEFTOVERS: usize = 16;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::node::keeper) struct KeeperSettings {
     pub(in crate::node::keeper) size: u64,
-    /// A folder of the keeper's own on another disk. If it is missing, so is that disk.
+    /// A folder of the keeper's own on another disk. If it is missing, so is that disk. One in the data directory is relative to that.
     elsewhere: Option<PathBuf>,
 }
 
 impl KeeperSettings {
     pub(super) fn find_folder(&self, data_dir: &Path) -> KeptFolder {
-        KeptFolder(self.elsewhere.clone().unwrap_or_else(|| data_dir.join(FOLDER)))
+        KeptFolder(data_dir.join(self.elsewhere.as_deref().unwrap_or(FOLDER.as_ref())))
     }
 
     /// Reads the choices from the usual folder, after the database was lost.
@@ -94,7 +94,7 @@ impl Copies {
                 .advise("name a size with its unit, such as 200GB"));
         }
         self.check_size(size, (!is_current).then_some(&target))?;
-        let elsewhere = Some(target.0.clone()).filter(|path| *path != self.data_dir.join(FOLDER));
+        let elsewhere = Some(self.shorten(&target.0)).filter(|path| path != FOLDER);
         let (settings, leftovers) = (KeeperSettings { size, elsewhere }, self.place().leftovers.clone());
         if is_current {
             self.save_choices(Some(settings), leftovers)?;

@@ -28,7 +28,7 @@ pub(super) use self::choices::Choices;
 pub(super) use self::lessor::{Ending, Later, Lessor, Predecessor};
 pub(super) use self::record::{Record, UNREADABLE};
 use self::step::Step;
-pub(super) use self::step::{Action, Event, Finding, Job, Losses, Round, Situation, SourceState, VisitError};
+pub(super) use self::step::{Action, Doubt, Event, Finding, Job, Losses, Round, Situation, SourceState, VisitError};
 pub(super) use self::version::Version;
 
 pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: &mut dyn Rng) -> Vec<Action> {
@@ -59,6 +59,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
         Event::AnnouncementFailed(reason) => step.on_announcement_failed(reason),
         Event::Suspected => step.check_if_unexplained(),
         Event::Checked { edition, finding } => step.on_checked(edition, finding),
+        Event::CheckOverdue => step.record.doubt = Some(Doubt::Overdue),
         Event::SourceSwitched => step.check_before_showing(),
         Event::Obstacle(obstacle) => step.record.obstacle = obstacle,
         Event::Rescanned { digest, note, refused } => {

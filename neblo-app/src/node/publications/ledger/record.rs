@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use libp2p::PeerId;
 
-use super::version::Version;
+use super::{step::Doubt, version::Version};
 use crate::storage::store::PublicationState;
 
 pub(crate) const UNREADABLE: &str = "its saved choices cannot be read, so the node holds it back; stop sharing it, and publish it again with your choices";
@@ -15,6 +15,8 @@ const RETURNS_LATER: &str =
 const RETURNS_AFTER_REFUSAL: &str = "its keeper has dropped the copy; it returns at a random time within six hours, which hides that it is yours; publishing it again ends the wait";
 const VERSION_WAITS: &str = "its changes appear at a random time within two hours, which hides that they are yours; publishing it again ends the wait";
 const EDITS_WAIT: &str = "its changes wait, because with fewer than 4 here the others could tell that it is yours";
+const NOT_SEEN: &str = "files are missing or different on a drive where the node has not seen them, so it takes nothing back; put them back, or stop sharing it";
+const COPY_LOST: &str = "its copy in the data directory is gone or damaged, and the node takes nothing back; restore that, get it by its link from a keeper, or stop sharing it";
 
 /// The row that the node announces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +94,9 @@ pub(crate) struct Record {
     /// A missing file that may come back with its drive.
     pub(crate) gone: Option<PathBuf>,
     pub(crate) moved_to: Option<PathBuf>,
+    pub(super) doubt: Option<Doubt>,
+    /// Changes when its files do, or when another drive has them. The node then notes again where it has seen them.
+    pub(crate) sighted_times: Option<i64>,
     /// Why the node publishes no new version.
     pub(super) obstacle: Option<String>,
     pub(crate) have_previews_failed: bool,
@@ -123,6 +128,8 @@ impl Record {
             source_problem: None,
             gone: None,
             moved_to: None,
+            doubt: None,
+            sighted_times: None,
             obstacle: None,
             have_previews_failed: false,
             kept: is_kept.then(Kept::default),
@@ -179,6 +186,23 @@ impl Record {
         self.has_waiting_edits.then_some(EDITS_WAIT)
     }
 
+    /// Tells why the node takes nothing back, although it cannot read all files.
+    pub(crate) fn explain_doubt(&self) -> Option<&'static str> {
+        let Version { publication, lessor, .. } = &self.version;
+        if publication.metadata.find_previewed().is_some() || lessor.as_ref().is_some_and(|lessor| lessor.is_revoked) {
+            return None;
+        }
+        Some(match self.doubt? {
+            Doubt::DriveSilent => "its drive does not answer, so the node takes nothing back",
+            Doubt::DriveMissing => "its drive is not there, so the node takes nothing back",
+            Doubt::NotSeen => NOT_SEEN,
+            Doubt::CopyLost => COPY_LOST,
+            Doubt::Overdue => {
+                "its check takes long, or a drive in it does not answer; the node has not seen its changes yet"
+            }
+        })
+    }
+
     /// Tells why keepers lack it, or why it has no new version.
     pub(crate) fn find_note(&self) -> Option<String> {
         let moved = self.moved_to.as_ref().map(|path| {
@@ -186,6 +210,7 @@ impl Record {
         });
         let waits = self.version.choices.follow && self.wait.is_some_and(|wait| wait.is_unchanged == Some(false));
         let waits = waits.then_some(VERSION_WAITS).or(self.explain_waiting_edits());
-        self.deposit_problem.clone().or(moved).or(waits.map(str::to_owned)).or(self.obstacle.clone())
+        let doubt = self.explain_doubt().map(str::to_owned);
+        self.deposit_problem.clone().or(moved).or(waits.map(str::to_owned)).or(self.obstacle.clone()).or(doubt)
     }
 }

@@ -1,7 +1,7 @@
 //! Decides what follows from a check of a publication's source.
 
 use super::lessor::Ending;
-use super::step::{Action, Finding, Job, Losses, SourceState, Step};
+use super::step::{Action, Doubt, Finding, Job, Losses, SourceState, Step};
 use crate::{storage::store::PublicationState, streams::transfer::Status};
 
 const ORIGINAL_CHANGED: &str = "its original has changed; publish it again to offer it as it is now";
@@ -23,12 +23,15 @@ impl Step<'_> {
 
     pub(super) fn on_checked(&mut self, edition: u64, finding: Finding) {
         self.record.is_checking = false;
+        self.record.doubt.take_if(|doubt| *doubt == Doubt::Overdue);
         if edition != self.record.edition {
             return;
         }
         self.record.is_checked = !self.record.version.is_unreadable;
         let Some(state) = finding.state.filter(|_| self.record.is_checked) else { return };
         self.record.moved_to = finding.moved_to;
+        self.record.doubt = finding.doubt;
+        self.record.sighted_times = finding.sighted_times;
         let is_edited = matches!(state, SourceState::PartlyLost(_) | SourceState::Lost { gone: None, .. });
         let is_shown = self.record.version.publication.state == PublicationState::Published;
         self.record.has_waiting_edits = self.record.is_among_few && is_edited && is_shown;
@@ -36,7 +39,8 @@ impl Step<'_> {
         let problem = match state {
             SourceState::Lost { reason, gone } => {
                 (self.record.source_problem, self.record.gone) = (Some(reason), gone);
-                return self.on_source_lost(if finding.is_silent { Status::Unavailable } else { Status::SourceLost });
+                let is_silent = finding.doubt == Some(Doubt::DriveSilent);
+                return self.on_source_lost(if is_silent { Status::Unavailable } else { Status::SourceLost });
             }
             SourceState::PartlyLost(reason) => Some(reason),
             SourceState::Same => {

@@ -83,7 +83,20 @@ pub(crate) enum SourceState {
     },
 }
 
-/// The contents that a source no longer has.
+/// The reason why the node cannot tell whether its user has deleted a source. Keepers then go on serving it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    DriveSilent,
+    DriveMissing,
+    /// The node has never seen some of its files where they are now missing or different.
+    NotSeen,
+    /// The node's own copy is gone or damaged. No user takes something back in that way.
+    CopyLost,
+    /// Its check has passed its deadline.
+    Overdue,
+}
+
+/// The contents that a source is proven to have lost.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Losses {
     pub(crate) deleted: BTreeSet<Root>,
@@ -97,9 +110,10 @@ pub(crate) struct Losses {
 pub(crate) struct Finding {
     /// `None` if the check has failed.
     pub(crate) state: Option<SourceState>,
-    /// Whether its drive does not answer.
-    pub(crate) is_silent: bool,
     pub(crate) losses: Losses,
+    pub(crate) doubt: Option<Doubt>,
+    /// The sum of its files' ctimes, if its saved sighting has all of them as they are.
+    pub(crate) sighted_times: Option<i64>,
     pub(crate) moved_to: Option<PathBuf>,
     /// The inode number of an unchanged source. A backup or an editor may have put another file in its place.
     pub(crate) inode: Option<u64>,
@@ -136,6 +150,7 @@ pub(crate) enum Event {
         edition: u64,
         finding: Finding,
     },
+    CheckOverdue,
     /// The node reads it from its earlier path now.
     SourceSwitched,
     Obstacle(Option<String>),

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{choices::Choices, lessor::Lessor};
-use crate::{formats::metadata::versions::is_version_tag, node::mount::DriveLocation, storage::store::Publication};
+use crate::{
+    formats::metadata::versions::is_version_tag,
+    storage::{mount::DriveLocation, store::Publication},
+};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Version {
@@ -15,7 +18,7 @@ pub(crate) struct Version {
     /// The user's file or folder, if the publication is a cleaned copy of it.
     pub(crate) original: Option<PathBuf>,
     /// Earlier releases saved none.
-    pub(in crate::node) place: Option<DriveLocation>,
+    pub(crate) place: Option<DriveLocation>,
     /// One of the fields could not be read, and is empty. The node then shows nothing of the publication, and saves nothing.
     pub(crate) is_unreadable: bool,
 }

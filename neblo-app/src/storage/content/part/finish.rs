@@ -10,6 +10,7 @@ use neblo_durable::{sync, sync_folder_of};
 use neblo_platform::rename::{self, rename_new};
 
 use super::PartError;
+use crate::storage::deletion::{Proof, delete_file};
 
 /// Reports a problem with the destination early, to save a useless download. [`rename`] makes the final decision.
 pub(super) fn check_destination(path: &Path, overwrite: bool) -> Result<(), PartError> {
@@ -61,7 +62,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), PartError> {
         return Ok(());
     };
     // The temporary file is useless now. It may not exist.
-    let _ = fs::remove_file(temporary);
+    let _ = delete_file(temporary, Proof::Scratch);
     let error = PartError::write(path, bytes.len() as u64, error);
     match error {
         PartError::DiskFull { .. } if overwrite(path, bytes).is_ok() => Ok(()),

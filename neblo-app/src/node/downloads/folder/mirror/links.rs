@@ -1,7 +1,7 @@
 //! Folders that the user has moved elsewhere, with a link in their place. They may be on another disk, and that may be missing.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,10 @@ use neblo_durable::sync;
 use neblo_platform::{attributes::mark_as_downloaded, file_id::identify, rename::rename};
 
 use super::{Item, Mirror, Missing, list_folders_above};
-use crate::node::mount::is_empty_folder;
+use crate::storage::{
+    deletion::{Proof, delete_file},
+    mount::is_empty_folder,
+};
 
 impl Mirror {
     /// Finds a link above `path` whose drive seems to be missing.
@@ -53,7 +56,7 @@ impl Mirror {
 pub(super) fn move_file(from: &Path, to: &Path) -> io::Result<()> {
     match rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            rename(&copy_beside(from, to)?, to).and_then(|()| fs::remove_file(from))
+            rename(&copy_beside(from, to)?, to).and_then(|()| delete_file(from, Proof::Duplicate))
         }
         renamed => renamed,
     }
@@ -72,6 +75,6 @@ pub(super) fn copy_beside(from: &Path, target: &Path) -> io::Result<PathBuf> {
         let _ = found.modified().map(|time| copy.set_modified(time));
         sync(&copy)
     };
-    let _is_new = fs::remove_file(&path);
-    write().inspect_err(|_| _ = fs::remove_file(&path)).map(|()| path)
+    let _is_new = delete_file(&path, Proof::Scratch);
+    write().inspect_err(|_| _ = delete_file(&path, Proof::Scratch)).map(|()| path)
 }

@@ -118,7 +118,7 @@ impl Year<'_> {
     /// Lets the drive without an id hang for one check. Its files seem to be gone meanwhile.
     pub(super) async fn hang_drive(&mut self) {
         let publisher = PUBLISHERS.end - 1;
-        if !self.nodes.contains_key(&publisher) || !self.count("a session with the drive").is_multiple_of(3) {
+        if !self.nodes.contains_key(&publisher) || self.count("a session with the drive") % 3 != 1 {
             return;
         }
         let service = self.service(publisher);
