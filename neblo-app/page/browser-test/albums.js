@@ -16,7 +16,7 @@ export function testAlbums(find) {
   const list = async node => (await node.run('list', '--json')).split('\n').map(line => JSON.parse(line));
 
   /** Chooses files for the album of this name, and shares them after `choose`. */
-  async function share(name, files, choose) {
+  async function share(name, files, choose, answer) {
     const { sharing } = find();
     await sharing.locator('[multiple]').setInputFiles(Object.entries(files).map(([name, buffer]) => ({ name, mimeType: 'application/octet-stream', buffer })));
     // The focus stays on Cancel when Share appears.
@@ -26,13 +26,15 @@ export function testAlbums(find) {
     await sharing.getByLabel('Name of the album').fill(name);
     await choose?.(sharing.locator('.drafts'));
     await click(sharing, `Share: ${name}`);
+    await answer?.(sharing.getByRole('dialog'));
     await sharing.locator('.drafts').waitFor({ state: 'detached' });
   }
 
   test('several photos become one album without places, which replaces its namesake only on request', async () => {
     const { founder, friend } = find();
     await share('Sunday', { 'a.jpg': PLACE, 'b.jpg': PLACE });
-    await share('Sunday', { 'a.jpg': PLACE, 'c.jpg': PLACE }, async draft => (await draft.getByLabel('Add to the one').uncheck(), see(draft, 'NEBLO deletes its copy')));
+    await share('Sunday', { 'a.jpg': PLACE, 'c.jpg': PLACE }, async draft => (await draft.getByLabel('Add to the one').uncheck(), see(draft, 'NEBLO deletes its copy')),
+      async question => (await see(question, /^b\.jpg$/), click(question, 'Delete for good')));
     const albums = (await list(founder)).filter(it => it.name === 'Sunday');
     assert.equal(albums.length, 1);
     await friend.run('get', albums[0].link);

@@ -338,6 +338,18 @@ test('settings need no terminal, and a keeper serves the thumbnails of a friend 
   await leaver.run('publish', 'Kept', '--wait-kept');
   await go(getting, 'Look around');
   await see(findRow(getting, 'Kept'), 'Always there');
+
+  await go(getting, 'Settings');
+  await getting.getByLabel('Gigabytes').fill('1,000');
+  await click(getting, 'Change size');
+  await see(getting, 'can mean two numbers. Type 1000 or 1');
+  await getting.locator('summary', { hasText: /cop(y|ies)$/ }).click();
+  await click(getting, 'Do not keep: Kept');
+  const question = getting.getByRole('group', { name: 'Do not keep' });
+  await see(question, 'may be the last copy');
+  await click(question, 'Keep it');
+  assert.match(await guest.run('keep'), /^kept .* Kept\/$/m);
+  await go(getting, 'Look around');
   // It hangs, as a closed laptop does.
   leaver.process.kill('SIGSTOP');
 });

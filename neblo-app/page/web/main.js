@@ -6,7 +6,7 @@ import { watchDrops } from './dropping.js';
 import { keepPolling, listen, nameNetwork, poll, redraw, state } from './state.js';
 import { findPlace, goTo } from './places.js';
 import { texts } from './texts.js';
-import { empty, icon } from './widgets.js';
+import { empty, icon, lossDialog } from './widgets.js';
 import { chooserDialog } from './views/chooser.js';
 import { countActive, downloadsView, noticeOfArrivals } from './views/downloads.js';
 import { friendsView } from './views/friends.js';
@@ -47,6 +47,7 @@ function frame() {
     h('main.content', {}, headline(), openNotice(), circleNotice(), h('div.view', { key: current.name }, current.view())),
     noticeOfArrivals(),
     chooserDialog(),
+    lossDialog(),
     isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),
   ];
 }

@@ -1,6 +1,6 @@
 // Pieces that several views use.
 
-import { post } from './api.js';
+import { Problem, post } from './api.js';
 import { h } from './dom.js';
 import { formatSentence, splitName } from './format.js';
 import { act, findProblem, isRunning, redraw } from './state.js';
@@ -145,8 +145,38 @@ export function linkTools(link, about) {
 
 let asking = null;
 
-/** A button for something that cannot be undone. It asks in place first, with the focus on the harmless answer. */
-export function askFirst(place, { label, about, question, work, confirm = label, keep = texts.keep, hasText }) {
+const findLastCopies = orders => post('/v1/last-copies', orders);
+
+const nameLastCopies = names => names.length > 0 && h('div.warning.last-copies', {},
+  h('p', {}, texts.lastCopies(names.length)),
+  h('ul', { tabindex: 0 }, names.map(name => h('li', {}, h('bdi', {}, name)))));
+
+let loss = null;
+
+/** Returns once these orders destroy no last copy, or the user has agreed. Otherwise it interrupts the action. */
+export async function confirmLoss(orders) {
+  const names = await findLastCopies(orders);
+  if (!names.length) return;
+  const { promise, resolve } = Promise.withResolvers();
+  loss?.answer(false);
+  loss = { names, answer: isAgreed => ((loss = null), redraw(), resolve(isAgreed)) };
+  redraw();
+  if (!(await promise)) throw new Problem({ code: 'interrupted' });
+}
+
+export function lossDialog() {
+  if (!loss) return null;
+  const { names, answer } = loss;
+  return dialog('loss', texts.deleteForGood, () => answer(false), {},
+    nameLastCopies(names),
+    h('div.buttons', {},
+      button(texts.deleteForGood, () => answer(true), { look: 'danger' }),
+      button(texts.keep, () => answer(false), { autofocus: true })));
+}
+
+/** A button for something that cannot be undone. It asks in place first, with the focus on the harmless answer.
+ * The question names the last copies that its `orders` would destroy. */
+export function askFirst(place, { label, about, question, orders, work, confirm = label, keep = texts.keep, hasText }) {
   const close = () => {
     const opener = asking.opener;
     asking = null;
@@ -154,13 +184,20 @@ export function askFirst(place, { label, about, question, work, confirm = label,
     opener.focus();
   };
   const isOpen = asking?.place === place;
-  const open = event => (isOpen ? close() : ((asking = { place, opener: event.currentTarget }), redraw()));
+  const open = async ({ currentTarget: opener }) => {
+    if (isOpen) return close();
+    // If the node does not answer, the order fails too, and says why.
+    const names = orders ? await findLastCopies(orders).catch(() => []) : [];
+    asking = { place, opener, names };
+    redraw();
+  };
   const expanded = { 'aria-expanded': String(isOpen) };
   const onkeydown = event => event.key === 'Escape' && close();
   return {
     button: hasText ? button(label, open, { place, about, ...expanded }) : iconButton(label, 'close', open, about, expanded),
     panel: isOpen && h('div.question', { role: 'group', 'aria-label': label, onkeydown },
       h('p', {}, question),
+      nameLastCopies(asking.names),
       h('div.buttons', {}, button(confirm, () => (close(), work()), { look: 'danger' }), button(keep, close, { onmount: node => node.focus() }))),
   };
 }

@@ -1,6 +1,8 @@
 //! Tests keepers: a circle of a publisher, a keeper and friends who download.
 
 mod failed_saves;
+#[cfg(target_os = "linux")]
+mod last_copies;
 mod lasting;
 mod later;
 mod privacy;

@@ -32,6 +32,8 @@ mod publishing;
 mod released;
 mod restarts;
 mod services;
+#[cfg(target_os = "linux")]
+mod terminal;
 mod tunnels;
 mod typed;
 mod usage;

@@ -49,7 +49,7 @@ export function circlesSection(program) {
   const force = () => act('leave', () => endNode('left', '/v1/leave/anyway'));
   const anyway = findProblem('leave')?.code === 'partial' && h('div.buttons', {}, button(words.leaveAnyway, force, { look: 'danger' }));
   const question = [words.leaveQuestion, ' ', state.status.circle?.is_founder && words.leaveAsFounder];
-  const leave = askFirst('leave', { label: words.leave, question, work, keep: words.stay, hasText: true });
+  const leave = askFirst('leave', { label: words.leave, question, orders: { leave: true }, work, keep: words.stay, hasText: true });
   return h('section.circles', {},
     h('h2', {}, words.title),
     showProblem(program.problem),

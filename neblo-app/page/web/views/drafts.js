@@ -7,7 +7,7 @@ import { gatherAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
 import { act, findProblem, isRunning, nameNetwork, redraw, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
-import { button, facts, fileName, iconButton, problemAt, row, toggle } from '../widgets.js';
+import { button, confirmLoss, facts, fileName, iconButton, problemAt, row, toggle } from '../widgets.js';
 
 /** Most files, and most bytes, in one request. A longer file has a request of its own. */
 const [BATCH_FILES, BATCH_BYTES] = [250, 4 << 20];
@@ -105,6 +105,7 @@ function publish(draft) {
   if (later || 'later' in draft.chosen) options.later = later;
   if (clean && (findEarlier(draft) || 'keepTime' in draft.chosen)) options.keep_time = keepTime;
   return act(draft.place, async () => {
+    if (!path && !add && findEarlier(draft)) await confirmLoss({ replace: { draft: draft.id, name: options.name } });
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);
     await queue(async () => {

@@ -5,7 +5,7 @@ import { h } from '../dom.js';
 import { act, forgetViewed, listen, redraw, state } from '../state.js';
 import { formatDate, formatSentence, formatSize } from '../format.js';
 import { texts } from '../texts.js';
-import { askFirst, button, fieldForm, heading, problemAt, toggle } from '../widgets.js';
+import { askFirst, button, confirmLoss, fieldForm, heading, problemAt, toggle } from '../widgets.js';
 import { choosePath } from './chooser.js';
 import { circlesSection, endNode } from './circles.js';
 
@@ -33,6 +33,8 @@ const card = (title, ...children) => h('section.card', { key: title }, h('h2', {
 const note = text => h('p.note', {}, text);
 
 function readNumber(text) {
+  // Some people group thousands with a comma, and others with a full stop.
+  if (/^[1-9]\d{0,2}(,\d{3}|\.\d\d0)$/.test(text)) throw new Error(words.ambiguous(text));
   const number = Number(text.replace(',', '.'));
   if (!(number > 0 && number < 1e9)) throw new Error(words.noNumber);
   return number;
@@ -65,13 +67,17 @@ function describeCopy({ state, last_day: lastDay, is_adopted: isAdopted, has_ret
 
 function keeperCard() {
   const { size, used, dir, copies, trouble, no_room: noRoom, is_exposed: isExposed, left_behind: leftBehind } = known.keeper;
-  const submit = text => save('/v1/keeper', { size: Math.round(readNumber(text) * GIGABYTE) });
+  const submit = async text => {
+    const keep = { size: Math.round(readNumber(text) * GIGABYTE) };
+    await confirmLoss({ keep });
+    await save('/v1/keeper', keep);
+  };
   const move = async () => {
     const chosen = await choosePath(words.keepWhere);
     if (chosen) act('keeper', () => save('/v1/keeper', { dir: chosen.path }));
   };
   const work = () => act('keeper', () => save('/v1/keeper', { off: true }));
-  const stop = askFirst('keeper', { label: words.stopKeeping, question: words.stopKeepingQuestion, work, keep: words.keepThem, hasText: true });
+  const stop = askFirst('keeper', { label: words.stopKeeping, question: words.stopKeepingQuestion, orders: { keep: { off: true } }, work, keep: words.keepThem, hasText: true });
   const refuse = (target, refuse) => () => act('keeper', () => save('/v1/keeper/refuse', { target, refuse }));
   const adopt = target => () => act('keeper', () => save('/v1/keeper/adopt', { target }));
   const saveFiles = target => async () => {
@@ -80,10 +86,14 @@ function keeperCard() {
   };
   const line = (key, name, ...more) => h('li', { key }, h('bdi.stem', {}, name), more);
   const isEnding = copy => copy.ends_soon || copy.state === 'ended';
-  const showCopy = (copy, nth) => line(`${nth} ${copy.link}`, copy.name, h('span.note', {}, describeCopy(copy)),
-    isEnding(copy) && button(words.adopt, adopt(copy.link), { look: 'quiet', about: copy.name }),
-    copy.has_retained_files && button(words.saveFiles, saveFiles(copy.link), { look: 'quiet', about: copy.name }),
-    button(words.refuse, refuse(copy.link, true), { look: 'quiet', about: copy.name }));
+  const showCopy = (copy, nth) => {
+    const { name, link } = copy;
+    const refusal = askFirst(`refuse ${nth} ${link}`, { label: words.refuse, about: name, question: words.refuseQuestion, orders: { refuse: [link] }, work: refuse(link, true), hasText: true });
+    return line(`${nth} ${link}`, name, h('span.note', {}, describeCopy(copy)),
+      isEnding(copy) && button(words.adopt, adopt(link), { look: 'quiet', about: name }),
+      copy.has_retained_files && button(words.saveFiles, saveFiles(link), { look: 'quiet', about: name }),
+      refusal.button, refusal.panel);
+  };
   const [ending, others] = [copies.filter(isEnding), copies.filter(copy => !isEnding(copy))];
   const damaged = copies.filter(copy => copy.state === 'damaged').length;
   const warn = text => text && h('p.warning', {}, text);

@@ -45,7 +45,7 @@ function publicationRow(publication) {
   const [kind, place] = [findKind(name, publication.collection), `publication ${link}`];
   const tools = linkTools(publication.share_link, name);
   const question = publication.is_dropped ? words.stopDropped : words.stopQuestion;
-  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, work: () => act(place, () => unpublish(link, later)) });
+  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, orders: { unpublish: [link] }, work: () => act(place, () => unpublish(link, later)) });
   const stop = publication.later ? askToStop(place, words.stopLater, words.stopLaterNote, true) : askToStop(place, words.stop, '');
   const stopNow = publication.later ? askToStop(`${place} now`, words.stopNow, words.stopNowNote, false) : null;
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
@@ -64,6 +64,7 @@ function publicationRow(publication) {
 }
 
 export function shareView() {
+  const unknown = state.status.unknown_copies;
   return [
     heading(texts.views.share, state.status.keepers > 0 ? words.leadWithKeepers : words.lead),
     h('div.drop', {},
@@ -73,6 +74,7 @@ export function shareView() {
       h('div.buttons', {}, choosers())),
     draftsSection(),
     stillKeptNotice(),
+    unknown && h('p.warning', {}, words.unknownCopies(unknown.dir, unknown.names)),
     state.publications.length > 0 && h('section.shared', {},
       h('div.title', {}, h('h2', {}, words.shared), state.use.uploads > 0 && h('span.badge', {}, words.fetching)),
       h('ul.list', {}, state.publications.toReversed().map(publicationRow))),

@@ -4,11 +4,12 @@ use std::io::{self, BufRead, IsTerminal, Write};
 
 use super::Env;
 use crate::{
+    formats::names::is_deceptive,
     frontend::{
         api::{self, Client},
         output::Output,
     },
-    problem::Problem,
+    problem::{Code, Problem},
 };
 
 /// An answer to a question.
@@ -38,6 +39,26 @@ pub(super) fn ask(out: Output, question: &str) -> Option<Answered> {
 }
 
 impl Env {
+    /// Names the last copies that these orders would destroy, and fails unless people agree. A script's order needs no second word.
+    pub(super) async fn ask_about_last_copies(
+        &self,
+        client: &Client,
+        orders: &api::PlannedOrders,
+    ) -> Result<(), Problem> {
+        let asking = client.post::<Vec<String>>("/v1/last-copies", orders);
+        let names = self.say_if_slow("looking for other copies", asking).await?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        let lines: String =
+            names.iter().map(|name| format!("\n  {}", name.replace(is_deceptive, "\u{fffd}"))).collect();
+        self.out.say(format_args!("warning: this deletes what may be the last copy of:{lines}"));
+        match ask(self.out, "Delete for good?") {
+            Some(Answered::Yes) | None => Ok(()),
+            Some(Answered::No | Answered::Nothing) => Err(Problem::new(Code::Interrupted, "it is not deleted")),
+        }
+    }
+
     /// Asks people once whether they share while so few are here that the others can tell what they do. The node remembers the answer.
     pub(super) async fn ask_about_small_circle(&self, client: &Client, allow_weak: bool) -> Result<(), Problem> {
         if allow_weak {

@@ -9,7 +9,7 @@ use crate::{
     formats::units::{Cap, describe_day, human},
     frontend::api::{
         AdoptRequest, Client, CommandStatus, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication,
-        KeptState, LeftFolder, RefuseRequest, SaveCopyRequest,
+        KeptState, LeftFolder, PlannedOrders, RefuseRequest, SaveCopyRequest,
     },
     problem::Problem,
 };
@@ -74,6 +74,21 @@ impl Keep {
             let path: String = env.say_if_slow("saving the files", client.post("/v1/keeper/save", &request)).await?;
             env.out.say(format_args!("saved: {path}"));
         }
+        let dir = self.dir.as_deref().map(absolute).transpose()?;
+        let request = match (self.size, dir) {
+            (Some(Size::Off), dir) if dir.is_some() || !self.adopt.is_empty() => {
+                return Err(Problem::usage("`off` deletes the copies, so --dir and --adopt make no sense"));
+            }
+            (Some(Size::Off), _) => Some(KeepRequest::OFF),
+            (Some(Size::Bytes(bytes)), dir) => Some(KeepRequest::new(Some(bytes), dir)),
+            (None, Some(dir)) => Some(KeepRequest::new(None, Some(dir))),
+            (None, None) => None,
+        };
+        if self.size.is_some() || !self.refuse.is_empty() {
+            let orders =
+                PlannedOrders { keep: request.clone(), refuse: self.refuse.clone(), ..PlannedOrders::default() };
+            env.ask_about_last_copies(&client, &orders).await?;
+        }
         let choices = self.refuse.iter().map(|it| (it, true)).chain(self.accept.iter().map(|it| (it, false)));
         for (target, refuse) in choices {
             let names: Vec<String> =
@@ -81,17 +96,7 @@ impl Keep {
             env.out.say(format_args!("{}: {}", if refuse { "refused" } else { "accepted again" }, names.join(", ")));
         }
         let mut status: KeeperStatus = client.get("/v1/keeper").await?;
-        let (before, dir) = (status.clone(), self.dir.as_deref().map(absolute).transpose()?);
-        let request = match (self.size, dir) {
-            (Some(Size::Off), dir) if dir.is_some() || !self.adopt.is_empty() => {
-                return Err(Problem::usage("`off` deletes the copies, so --dir and --adopt make no sense"));
-            }
-            (Some(Size::Off), _) => Some(KeepRequest::OFF),
-            (Some(Size::Bytes(bytes)), dir) => Some(KeepRequest::new(Some(bytes), dir)),
-            // Without a size, a node of release 0.2.2 would delete its copies.
-            (None, Some(dir)) => Some(KeepRequest::new(status.size, Some(dir))),
-            (None, None) => None,
-        };
+        let before = status.clone();
         if let Some(request) = request {
             status = env.say_if_slow("moving or deleting the copies", client.post("/v1/keeper", &request)).await?;
             let is_left = status.left_behind.iter().any(|it| Some(&it.dir) == before.dir.as_ref());

@@ -24,7 +24,8 @@ use crate::{
         units::describe_day,
     },
     frontend::api::{
-        KeptCause, ListedPublication, Publication, StillKept, UnpublishOptions, UnpublishResult, Unpublished,
+        KeptCause, ListedPublication, PlannedOrders, Publication, StillKept, UnpublishOptions, UnpublishResult,
+        Unpublished,
     },
     problem::{Code, Problem},
 };
@@ -111,6 +112,8 @@ async fn withdraw(
             }
         }
     };
+    env.ask_about_last_copies(&client, &PlannedOrders { unpublish: targets.clone(), ..PlannedOrders::default() })
+        .await?;
     let (mut unpublished, mut still_kept) = (Vec::new(), Vec::new());
     for target in targets {
         let result: UnpublishResult = client.post("/v1/unpublish", &UnpublishOptions { target, later }).await?;

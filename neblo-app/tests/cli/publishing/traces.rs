@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-#[cfg(target_os = "linux")]
-use crate::harness::{Finished, Node, finish};
 use crate::harness::{Net, wait_until};
+#[cfg(target_os = "linux")]
+use crate::terminal::run_in_terminal;
 
 const SOON: Duration = Duration::from_secs(90);
 
@@ -18,20 +18,6 @@ fn start() -> Net {
     let net = Net::start(4, 8);
     net.wait_ready(SOON);
     net
-}
-
-/// Runs a command in a terminal, and types `answer` there. Both of its outputs end up in `stdout`.
-#[cfg(target_os = "linux")]
-fn run_in_terminal(node: &Node, args: &str, answer: &str) -> Finished {
-    use std::io::Write;
-    use std::process::{Command, Stdio};
-
-    let line = format!("'{}' {args} --data-dir '{}'", env!("CARGO_BIN_EXE_neblo"), node.data_dir.display());
-    let mut script = Command::new("script");
-    script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = script.spawn().expect("util-linux is installed");
-    child.stdin.take().unwrap().write_all(answer.as_bytes()).unwrap();
-    finish(child.wait_with_output().unwrap())
 }
 
 #[test]
