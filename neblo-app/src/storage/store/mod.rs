@@ -3,6 +3,7 @@
 //! Methods block on the disk for a short time. Async code uses [`Store::run`].
 
 mod consents;
+mod copies;
 mod downloads;
 mod follows;
 mod kept;
@@ -24,7 +25,7 @@ use std::{
 
 use neblo_behaviour::Clock;
 use neblo_platform::{
-    file_id::{Id, identify, identify_open},
+    file_id::{Id, identify, identify_open, read_creation_time},
     paths::{decode_path, encode_path},
     rights::create_private_options,
 };
@@ -34,6 +35,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, Tr
 use super::own_files;
 use crate::tasks;
 
+pub(crate) use copies::PREVIEWS_ENDING;
 pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use follows::Follow;
 pub(crate) use kept::RefusedCopy;
@@ -128,6 +130,8 @@ struct Shared {
     path: PathBuf,
     /// The file at this path when it was opened.
     file: Id,
+    /// Tells that file from its copies, also after a restart of the computer.
+    mark: String,
     connection: Mutex<Connection>,
     clock: Clock,
     /// Why the disk has last refused a change.
@@ -147,8 +151,9 @@ impl Store {
         log::set_foreign_log_aside(&path)?;
         let mut connection = connect(&path).map_err(|e| convert_error(&path, e))?;
         schema::prepare(&mut connection, &path)?;
+        let mark = format!("{} {}", file.1, read_creation_time(&path).unwrap_or_default());
         let (connection, write_failure) = (Mutex::new(connection), Mutex::default());
-        Ok(Self { shared: Arc::new(Shared { path, file, connection, clock, write_failure }) })
+        Ok(Self { shared: Arc::new(Shared { path, file, mark, connection, clock, write_failure }) })
     }
 
     /// Runs `work` on a thread that may block.
@@ -185,6 +190,11 @@ impl Store {
             return None;
         }
         Some(failure)
+    }
+
+    /// Identifies the file of the database. A restored backup has another mark.
+    pub(crate) fn mark(&self) -> &str {
+        &self.shared.mark
     }
 
     pub(crate) fn clock(&self) -> &Clock {
