@@ -110,6 +110,10 @@ impl Context {
         self.is_in_circle() && self.attendance.borrow().session().is_none_or(|session| session.count_members() < 2)
     }
 
+    pub(in crate::node) fn is_long_away(&self) -> bool {
+        *self.attendance.borrow() == Attendance::LongAway
+    }
+
     /// Lists the keys of all rows, once the catalogue has loaded. A listed row can be taken over at once, because nobody sees that.
     pub(in crate::node) async fn list_row_keys(&self) -> BTreeSet<[u8; 32]> {
         self.catalogue.wait_until_loaded(self.clock().now() + JOINS_WITHIN).await;

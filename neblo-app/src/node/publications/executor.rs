@@ -330,9 +330,13 @@ impl Turn<'_> {
                     });
                 }
                 Action::DropOffers { except } => change(&mut |slot, rows| {
-                    slot.offers
-                        .extract_if(.., |it| Some(it.key) != except)
-                        .for_each(|it| _ = rows.remove(&it.offer.id()));
+                    for dropped in slot.offers.extract_if(.., |it| Some(it.key) != except) {
+                        rows.remove(&dropped.offer.id());
+                        if self.node().is_long_away() {
+                            // The clock may only have jumped. The rows are still listed then, and the node takes them over.
+                            dropped.lists.iter().chain([&dropped.offer]).for_each(Offer::linger);
+                        }
+                    }
                 }),
                 Action::SaveWithdrawal(ended) => {
                     undone = undone.and(self.save_withdrawals(&ended, &store.entries(row).unwrap_or_default()));
