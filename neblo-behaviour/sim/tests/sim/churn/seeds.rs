@@ -268,7 +268,7 @@ fn run_all(usual: u64) {
     assert!(wrongs.is_empty(), "{} of {count} seeds failed", wrongs.len());
 }
 
-/// `.ci/run` runs 300 more.
+/// `.ci/long-tests` runs 300 more.
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn the_ring_holds_by_a_hundred_seeds() {
