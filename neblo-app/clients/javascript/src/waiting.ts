@@ -44,8 +44,7 @@ export class Outcome<T> {
 
   async waitUntilSettled(signal?: AbortSignal): Promise<void> {
     if (this.isSettled) return;
-    let wake!: () => void;
-    const waiting = new Promise<void>(resolve => (wake = resolve));
+    const { promise: waiting, resolve: wake } = Promise.withResolvers<void>();
     this.#waiters.add(wake);
     await runAbortable(waiting, signal, wake).finally(() => this.#waiters.delete(wake));
   }
