@@ -1,13 +1,10 @@
-// Checks that this package still has all names and types of its releases. `record` adds a release. Run `tsc` first.
+// Prints the names and types of this package, which the checks compare with api.txt. Run `tsc` first.
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 import ts from 'typescript';
 
-const here = new URL('.', import.meta.url);
-const released = new URL('released/', here);
-const entry = fileURLToPath(new URL('dist/index.d.ts', here));
+const entry = fileURLToPath(new URL('dist/index.d.ts', import.meta.url));
 const program = ts.createProgram([entry], { strict: true, module: ts.ModuleKind.NodeNext, types: ['node'] });
 const checker = program.getTypeChecker();
 
@@ -42,14 +39,4 @@ function* listExport(alias) {
 
 const exported = checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(entry)));
 const promises = exported.flatMap(alias => [...listExport(alias)]);
-if (process.argv[2] === 'record') {
-  const { version } = JSON.parse(readFileSync(new URL('package.json', here), 'utf8'));
-  writeFileSync(new URL(`${version}.txt`, released), promises.join('\n') + '\n', { flag: 'wx' });
-}
-for (const file of readdirSync(released)) {
-  const lines = readFileSync(new URL(file, released), 'utf8').trim().split(/\r?\n/);
-  const lost = lines.filter(line => !promises.includes(line));
-  const release = file.replace('.txt', '');
-  if (lost.length > 0) throw new Error([`JavaScript programs for ${release} lose:`, ...lost].join('\n    '));
-  console.log(`All ${lines.length} promises of the JavaScript client ${release} hold.`);
-}
+console.log(promises.join('\n'));

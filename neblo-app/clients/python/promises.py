@@ -1,14 +1,11 @@
-"""Checks that this package still has all names and parameters of its releases. `record` adds a release."""
+"""Prints the names and parameters of this package. `check` compares them with api.txt."""
 
-import sys
 from collections.abc import Iterator
-from importlib.metadata import version
 from pathlib import Path
 
 import griffe
 
 HERE = Path(__file__).parent
-RELEASED = HERE / "released"
 # Programs use these through Python's syntax. Only the package itself calls its constructors.
 PROTOCOLS = {"__aenter__", "__aexit__", "__aiter__", "__anext__"}
 # These need further packages, so `import neblo` leaves them out.
@@ -46,14 +43,7 @@ def main() -> None:
     for module in OPTIONAL_MODULES:
         for path in (f"{module}.{name}" for name in package[module].exports or []):
             promises += list_promises(path, resolve(package[path]))
-    if sys.argv[1:] == ["record"]:
-        with (RELEASED / f"{version('neblo')}.txt").open("x") as snapshot:
-            snapshot.writelines(f"{line}\n" for line in promises)
-    for file in sorted(RELEASED.iterdir()):
-        released = file.read_text().splitlines()
-        if lost := [line for line in released if line not in promises]:
-            sys.exit("\n    ".join([f"Python programs for {file.stem} lose:", *lost]))
-        print(f"All {len(released)} promises of the Python client {file.stem} hold.")
+    print(*promises, sep="\n")
 
 
 main()
