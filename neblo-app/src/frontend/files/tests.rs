@@ -7,6 +7,8 @@ mod padding;
 #[cfg(all(unix, feature = "commands"))]
 mod programs;
 mod stand_in;
+#[cfg(target_os = "linux")]
+mod stored;
 mod year;
 
 use std::fs;
