@@ -39,6 +39,20 @@ fn what_each_release_has_stored_opens_whole() {
     neblo_testing::run(async |net| check_framework(&net).await);
 }
 
+#[test]
+fn a_moved_data_directory_still_serves_piped_data() {
+    for release in RELEASES.into_iter().filter(|release| *release >= [0, 2, 0]) {
+        println!("release {release:?}");
+        neblo_testing::run(async |net| {
+            let archive = Archive::unpack_home(release);
+            fs::rename(archive.path("data"), archive.path("moved")).unwrap();
+            let ann = start_ann(&net, &archive, "moved").await;
+            let friends = start_friends(&net, &archive, &ann).await;
+            check_links(&net, &archive, &friends[0], "piped.txt").await;
+        });
+    }
+}
+
 /// An unpacked archive.
 struct Archive {
     folder: TempDir,
