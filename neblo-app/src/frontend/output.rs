@@ -13,7 +13,10 @@ use serde::Serialize;
 
 use self::background::Destination;
 pub(crate) use self::background::{LogWriter, finish, has_panicked, report_panics, wait_for_message};
-use crate::problem::{ErrorObject, Problem};
+use crate::{
+    formats::codes::hide_codes,
+    problem::{ErrorObject, Problem},
+};
 
 /// Writes the output of a command.
 #[derive(Clone, Copy, Debug)]
@@ -112,9 +115,11 @@ impl Output {
 
     /// Reports a problem on stderr. With `--json` it also writes an object to stdout.
     pub fn problem(self, problem: &Problem) {
+        let message = hide_codes(&problem.message);
+        let problem = Problem { code: problem.code, message, hint: problem.hint.as_deref().map(hide_codes) };
         self.say(format_args!("error: {problem}"));
         if self.json {
-            let object = ErrorObject { error: problem.clone() };
+            let object = ErrorObject { error: problem };
             self.data(&object, |_| String::new());
         }
     }

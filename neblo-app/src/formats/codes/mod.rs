@@ -22,6 +22,22 @@ pub(crate) mod service;
 
 pub(crate) use neblo_host::code::Scheme;
 
+/// Hides the codes in an error, because they hold the circle's secret. An error may quote one that was typed in the wrong place.
+pub(crate) fn hide_codes(text: &str) -> String {
+    let mut text = text.to_owned();
+    for scheme in [Scheme::Invitation, Scheme::Recovery] {
+        let lowercase = text.to_ascii_lowercase();
+        for (start, prefix) in lowercase.rmatch_indices(scheme.prefix()) {
+            let start = start.saturating_add(prefix.len());
+            let len = text.bytes().skip(start).take_while(u8::is_ascii_alphanumeric).count();
+            if len > 0 {
+                text.replace_range(start..start.saturating_add(len), "***");
+            }
+        }
+    }
+    text
+}
+
 /// Names the command that uses a link or code.
 pub(crate) fn name_command(scheme: Scheme) -> &'static str {
     match scheme {
@@ -30,5 +46,19 @@ pub(crate) fn name_command(scheme: Scheme) -> &'static str {
         Scheme::Recovery => "`neblo recover` makes this computer the founder",
         Scheme::Connect => "`neblo connect LINK PORT` makes the service available on a local port",
         _ => "`neblo get LINK` downloads the file or folder",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_shows_the_prefix_of_a_code_and_no_more() {
+        let error = "no file /hé/NEBLO-JOIN:AEBA7, and no port neblo-join:aeba7; codes begin with neblo-join:";
+        assert_eq!(
+            hide_codes(error),
+            "no file /hé/NEBLO-JOIN:***, and no port neblo-join:***; codes begin with neblo-join:"
+        );
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use crate::{
+    formats::codes::hide_codes,
     frontend::output::Output,
     problem::{Code, Problem},
 };
@@ -27,7 +28,7 @@ impl Batch {
             Ok(()) => self.done = self.done.saturating_add(1),
             Err(problem) if self.targets == 1 || problem.code == Code::Interrupted => return Err(problem),
             Err(problem) => {
-                self.out.say(format_args!("{target}: {problem}"));
+                self.out.say(hide_codes(&format!("{target}: {problem}")));
                 self.last_failure = Some(problem);
             }
         }

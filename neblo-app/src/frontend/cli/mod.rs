@@ -60,7 +60,7 @@ use self::{
 };
 use crate::{
     config::check_network,
-    formats::{names::make_absolute, pasted::is_stray},
+    formats::{codes::Scheme, names::make_absolute, pasted::is_stray},
     frontend::{
         api::{Client, CommandStatus},
         foreground::circle_notices::OPEN_NETWORK,
@@ -282,6 +282,9 @@ pub fn main() -> ExitCode {
         Err(error) => {
             let problem = match typed::suggest(&error) {
                 Some(problem) => problem,
+                None if Scheme::find(&error.to_string()).is_some() && error.use_stderr() => {
+                    Problem::usage(error.to_string().trim_start_matches("error: ").trim_end())
+                }
                 None if error.use_stderr() => error.exit(),
                 // clap reports help and version as errors.
                 None => match output::check_write(error.print(), output::STDOUT) {
