@@ -8,7 +8,7 @@ use neblo_durable::replace_file;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::own_files;
+use super::{own_files, store::RefusedCopy};
 use crate::problem::Problem;
 
 /// Name of the file in the data directory.
@@ -23,6 +23,8 @@ pub(crate) struct Protections {
     pub(crate) needs_vpn: BTreeSet<String>,
     /// The hashes of revoked tokens in hex digits, the latest last.
     revoked_tokens: Vec<String>,
+    /// All that the keeper has refused. `None` until its user first refuses or accepts something.
+    pub(crate) refused_copies: Option<Vec<RefusedCopy>>,
 }
 
 impl Protections {

@@ -45,6 +45,7 @@ use crate::{
         content::{Attributes, Manifest, Root},
         index::Leases,
         kept_files::{KeptFolder, estimate_space},
+        protections::Protections,
         store::{RefusedCopy, Store, StoreError},
     },
 };
@@ -136,7 +137,7 @@ impl Copies {
         data_dir: PathBuf,
         owner: Owner,
         leases: Arc<RwLock<Leases>>,
-    ) -> Result<Self, StoreError> {
+    ) -> Result<Self, NodeProblem> {
         let saved = store.read_json_setting(STATE, "its earlier folders with copies")?;
         let SavedState { leftovers, duty, check_round, is_clean } = saved.unwrap_or_default();
         let leftovers = leftovers.into_iter().map(|it| Leftover { path: data_dir.join(it.path), ..it }).collect();
@@ -154,6 +155,7 @@ impl Copies {
         let unrestored = ledger.copies.values().flat_map(|copy| copy.revocations.clone()).collect();
         let place = Location { settings, leftovers, is_clean, unrestored, ..Location::default() };
         let copies = Self { store, data_dir, owner, leases, place: place.into(), ledger: ledger.into() };
+        copies.restore_refused()?;
         copies.read_refused()?;
         Ok(copies)
     }
@@ -419,9 +421,22 @@ impl Copies {
     }
 
     /// Refuses publications, or accepts them again.
-    pub(super) fn set_refused(&self, meant: &[RefusedCopy], is_refused: bool) -> Result<(), StoreError> {
+    pub(super) fn set_refused(&self, meant: &[RefusedCopy], is_refused: bool) -> Result<(), NodeProblem> {
         meant.iter().try_for_each(|it| self.store.set_refused(it, is_refused))?;
-        self.read_refused()
+        let all = self.store.refused_copies()?;
+        Protections::change(&self.data_dir, |saved| saved.refused_copies = Some(all))?;
+        Ok(self.read_refused()?)
+    }
+
+    /// Gives the database the user's latest refusals. It may have been lost, or replaced by an older one.
+    fn restore_refused(&self) -> Result<(), NodeProblem> {
+        let Some(latest) = Protections::read(&self.data_dir)?.refused_copies else { return Ok(()) };
+        let saved = self.store.refused_copies()?;
+        if saved != latest {
+            saved.iter().try_for_each(|it| self.store.set_refused(it, false))?;
+            latest.iter().try_for_each(|it| self.store.set_refused(it, true))?;
+        }
+        Ok(())
     }
 
     fn read_refused(&self) -> Result<(), StoreError> {

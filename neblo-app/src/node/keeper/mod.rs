@@ -120,7 +120,7 @@ impl Keeper {
         let (peer, network) = (node.net.peer_id().to_string(), hex::encode(network));
         let owner = Owner { network, peer, data_dir: data_dir.display().to_string() };
         let (store, leases) = (node.store().clone(), node.catalogue.leases.clone());
-        let copies = Arc::new(run_blocking(move || Ok(Copies::open(store, data_dir, owner, leases)?)).await?);
+        let copies = Arc::new(run_blocking(move || Copies::open(store, data_dir, owner, leases)).await?);
         let (state, changing, working, key_locks, deposits, wake, new_copies, served_streams) = Default::default();
         let shared = Arc::new(Shared {
             identity,

@@ -14,7 +14,10 @@ use super::{
 use crate::{
     formats::metadata::lease::{Lease, LeaseId},
     frontend::api::{KeeperTrouble, KeptState::*},
-    storage::{content::MAX_SMALL, store::FILE_NAME},
+    storage::{
+        content::MAX_SMALL,
+        store::{FILE_NAME, RefusedCopy},
+    },
 };
 
 const SIZE: u64 = 3_000_000;
@@ -34,6 +37,18 @@ fn find_row(lab: &Lab, id: LeaseId) -> Option<(u32, u32)> {
     let copy = lab.copies().find(id)?;
     let row = lab.copies().ledger().describe_row(&copy, lab.today)?;
     Some((row.lease.last_day - FIRST_DAY, row.expiry_day - FIRST_DAY))
+}
+
+#[test]
+fn a_refusal_outlasts_the_database() {
+    let (mut lab, id, _) = keep_album(None);
+    lab.back_up_database();
+    let refused = RefusedCopy { key: id.key, root: lab.copies().find(id).unwrap().root(), name: "album".to_owned() };
+    lab.copies().set_refused(&[refused], true).unwrap();
+    lab.restore_database();
+    lab.set_offered(true);
+    lab.run_round(usize::MAX);
+    assert_eq!(lab.find_state(id), None);
 }
 
 #[test]

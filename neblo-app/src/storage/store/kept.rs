@@ -1,6 +1,7 @@
 //! The copies that this node keeps for others, and those that its user has refused.
 
 use rusqlite::{Row, params};
+use serde::{Deserialize, Serialize};
 
 use super::{Store, StoreError};
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
 };
 
 /// A publication that the user does not want to keep, in any version.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RefusedCopy {
     pub(crate) key: LeaseKey,
     pub(crate) root: Root,

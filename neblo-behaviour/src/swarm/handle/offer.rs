@@ -60,6 +60,7 @@ pub struct Offer {
 
 impl Offer {
     /// Lets its row stay in a circle's catalogue when it is dropped. A row that went with its program would name that program's node.
+    #[doc(hidden)]
     pub fn linger(&self) {
         self.handle.shared.offers.lock().find(self.id).into_iter().for_each(|wanted_offer| wanted_offer.lingers = true);
     }
