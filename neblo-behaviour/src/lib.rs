@@ -10,8 +10,6 @@ pub mod gossip;
 #[cfg(feature = "swarm")]
 pub mod net;
 #[cfg(feature = "swarm")]
-mod released;
-#[cfg(feature = "swarm")]
 pub mod store;
 #[cfg(feature = "swarm")]
 pub mod swarm;

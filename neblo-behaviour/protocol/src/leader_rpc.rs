@@ -13,8 +13,6 @@ use super::seal::{Keys, SEAL_OVERHEAD};
 use crate::address::OverlayAddr;
 use crate::hashing::{finish, hasher};
 
-former_names!(leader_rpc);
-
 /// The two sizes of a sealed payload on the wire, in bytes.
 pub const SEALED_SIZES: [usize; 2] = [1_024, 16_384];
 /// Most bytes that fit the larger size. The length takes four bytes.

@@ -45,9 +45,6 @@
     deny(clippy::indexing_slicing, clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::unreachable)
 )]
 
-#[macro_use]
-mod released;
-
 pub mod address;
 #[doc(hidden)]
 pub mod backoff;
@@ -112,5 +109,3 @@ pub use node::{Node, Timer};
 pub use policy::{Mechanism, PathPolicy};
 #[doc(hidden)]
 pub use topics::sealed_records;
-
-former_names!(protocol);

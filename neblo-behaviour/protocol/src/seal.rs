@@ -54,17 +54,7 @@ pub trait Keys<P: Peer>: Send {
     /// Returns the proof of work for this node's identity and a week ([`JoinCost::find_proof`]).
     ///
     /// Returns `None` while it is being computed. The first call starts the computation.
-    #[allow(deprecated)]
-    fn find_join_proof(&self, cost: &JoinCost, week: u64) -> Option<u64> {
-        // Keys written for earlier releases implement only this method.
-        self.paid(cost, week)
-    }
-
-    /// The former name of [`find_join_proof`](Self::find_join_proof).
-    #[deprecated(note = "use `find_join_proof`")]
-    fn paid(&self, _cost: &JoinCost, _week: u64) -> Option<u64> {
-        None
-    }
+    fn find_join_proof(&self, cost: &JoinCost, week: u64) -> Option<u64>;
 
     /// Signs with this node's identity, in at most 96 bytes.
     fn sign(&self, message: &[u8]) -> Vec<u8>;
@@ -166,46 +156,31 @@ mod tests {
     use super::*;
     use crate::stand_in::StandInKeys;
 
-    /// Defines keys that have only the required methods, and those that are given.
-    macro_rules! define_keys {
-        ($name:ident { $($method:item)* }) => {
-            struct $name;
+    /// Keys that have only the required methods.
+    struct BareKeys;
 
-            impl Keys<u32> for $name {
-                fn generate(&self, _: &mut dyn Rng) -> ([u8; 32], [u8; 32]) { unreachable!() }
-                fn public(&self, _: &[u8; 32]) -> [u8; 32] { unreachable!() }
-                fn seal(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8]) -> Vec<u8> { unreachable!() }
-                fn open(&self, _: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> { unreachable!() }
-                fn seal_layer(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8; LAYER_PLAIN], _: &mut [u8]) -> [u8; LAYER] { unreachable!() }
-                fn open_layer(&self, _: &[u8; 32], _: &[u8; LAYER], _: &mut [u8]) -> Option<[u8; LAYER_PLAIN]> { unreachable!() }
-                fn identity(&self) -> Vec<u8> { unreachable!() }
-                fn sign(&self, _: &[u8]) -> Vec<u8> { unreachable!() }
-                fn verify(&self, _: &u32, _: &[u8], _: &[u8], _: &[u8]) -> bool { unreachable!() }
-                $($method)*
-            }
-        };
+    #[rustfmt::skip]
+    impl Keys<u32> for BareKeys {
+        fn generate(&self, _: &mut dyn Rng) -> ([u8; 32], [u8; 32]) { unreachable!() }
+        fn public(&self, _: &[u8; 32]) -> [u8; 32] { unreachable!() }
+        fn seal(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8]) -> Vec<u8> { unreachable!() }
+        fn open(&self, _: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> { unreachable!() }
+        fn seal_layer(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8; LAYER_PLAIN], _: &mut [u8]) -> [u8; LAYER] { unreachable!() }
+        fn open_layer(&self, _: &[u8; 32], _: &[u8; LAYER], _: &mut [u8]) -> Option<[u8; LAYER_PLAIN]> { unreachable!() }
+        fn identity(&self) -> Vec<u8> { unreachable!() }
+        fn find_join_proof(&self, _: &JoinCost, _: u64) -> Option<u64> { unreachable!() }
+        fn sign(&self, _: &[u8]) -> Vec<u8> { unreachable!() }
+        fn verify(&self, _: &u32, _: &[u8], _: &[u8], _: &[u8]) -> bool { unreachable!() }
     }
 
     #[test]
     fn keys_without_the_optional_methods_prove_and_accept_nothing() {
-        define_keys!(BareKeys {});
         assert_eq!(BareKeys.agree(&[1; 32], &[2; 32]), None);
-        assert_eq!(BareKeys.find_join_proof(&JoinCost::new("test", 8), 3), None);
         assert!(!BareKeys.verify_key(b"identity", b"message", b"signature"));
     }
 
     #[test]
-    fn keys_of_earlier_releases_still_give_their_proof_of_work() {
-        define_keys!(EarlierKeys {
-            fn paid(&self, _: &JoinCost, week: u64) -> Option<u64> {
-                Some(week + 4)
-            }
-        });
-        assert_eq!(EarlierKeys.find_join_proof(&JoinCost::new("test", 8), 3), Some(7));
-    }
-
-    #[test]
-    fn a_layer_has_the_length_that_released_nodes_expect() {
+    fn a_layer_has_the_length_that_the_protocol_fixes() {
         assert_eq!(LAYER, 128);
     }
 

@@ -39,7 +39,6 @@ mod network;
 pub mod nodes;
 pub mod paths;
 mod queue;
-mod released;
 mod streams;
 pub mod traces;
 pub mod world;

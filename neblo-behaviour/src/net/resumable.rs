@@ -3,7 +3,6 @@
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
@@ -81,10 +80,6 @@ impl<S> fmt::Debug for ResumableStream<S> {
         f.debug_struct("ResumableStream").field("status", &*self.status.borrow()).finish_non_exhaustive()
     }
 }
-
-// Released programs pass it into `catch_unwind`.
-impl<S: UnwindSafe> UnwindSafe for ResumableStream<S> {}
-impl<S: RefUnwindSafe> RefUnwindSafe for ResumableStream<S> {}
 
 /// Replaces the stream of a connection.
 #[derive(Debug)]

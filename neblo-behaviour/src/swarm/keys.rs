@@ -158,10 +158,6 @@ impl Keys<PeerId> for SwarmKeys {
         self.proofs.get(|| self.identity(), cost, week)
     }
 
-    fn paid(&self, cost: &JoinCost, week: u64) -> Option<u64> {
-        self.find_join_proof(cost, week)
-    }
-
     fn sign(&self, message: &[u8]) -> Vec<u8> {
         self.keypair.sign(message).unwrap_or_default()
     }
@@ -266,12 +262,11 @@ mod tests {
     }
 
     #[test]
-    #[allow(deprecated)]
     fn only_a_free_network_has_its_proof_of_work_at_the_first_call() {
         let keys = SwarmKeys::new(Keypair::generate_ed25519());
         for (bits, proof) in [(0, Some(0)), (1, None)] {
             let cost = JoinCost::new("test", bits);
-            assert_eq!([keys.find_join_proof(&cost, 3), keys.paid(&cost, 4)], [proof; 2]);
+            assert_eq!([keys.find_join_proof(&cost, 3), keys.find_join_proof(&cost, 4)], [proof; 2]);
         }
     }
 }

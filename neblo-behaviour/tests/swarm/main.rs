@@ -1,4 +1,4 @@
-//! Tests the libp2p binding with real nodes, through its public API. All but `quic` and `released` run in a testnet.
+//! Tests the libp2p binding with real nodes, through its public API. All but `quic` run in a testnet.
 
 mod canary;
 mod compose;
@@ -7,7 +7,6 @@ mod handlers;
 mod messaging;
 mod paper;
 mod quic;
-mod released;
 mod search;
 mod services;
 

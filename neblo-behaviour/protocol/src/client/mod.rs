@@ -25,8 +25,6 @@ use super::leader_rpc::LeaderReply;
 use super::path::PathUserCtx;
 use crate::address::OverlayAddr;
 
-former_names!(client);
-
 /// Timers of the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ClientTimer {

@@ -23,8 +23,6 @@ use crate::hashing::{finish, hasher};
 use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
 
-former_names!(publisher);
-
 /// Most publications of one peer.
 const MAX_OWN_PUBLICATIONS: usize = 100_000;
 /// Most commands that wait for one publication.
@@ -310,13 +308,7 @@ impl<P: Peer> Client<P> {
     }
 
     /// Records that a publish request was sent.
-    pub(super) fn on_publish_request_sent(
-        &mut self,
-        now: Time,
-        purpose: Purpose,
-        request: u64,
-        registrations: &[[u8; 16]],
-    ) {
+    fn on_publish_request_sent(&mut self, now: Time, purpose: Purpose, request: u64, registrations: &[[u8; 16]]) {
         for registration in registrations {
             let Some(id) = self.publications.find(registration) else { continue };
             self.publications.change(id, |publication| {

@@ -20,8 +20,6 @@ use crate::context::{Peer, Time, random_bytes};
 use crate::interface::{Answer, Failure, Hit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
 use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved, SealedResolve};
 
-former_names!(requester);
-
 /// Most open lookups, and most requested streams.
 const MAX_OPEN_REQUESTS: usize = 1_024;
 /// Extends a lookup's deadline, because its path may have to be built first.

@@ -558,22 +558,3 @@ fn a_search_replaces_its_path_if_the_leaders_reports_stop() {
         assert_eq!(!done.lost.is_empty(), stopped, "second {second}");
     }
 }
-
-/// A program that runs the client on its own may send the requests itself.
-#[test]
-#[allow(deprecated)]
-fn a_caller_can_prove_and_record_a_request() {
-    let mut owner = Owner::new(Duration::from_secs(600), false);
-    let announcement = Announcement { secret: [1; 32], payload: vec![1], expiry_day: 9 };
-    let done = at(&mut owner, 1, |client, ctx| client.announce(ctx, LARGE_SET, 1, false, announcement).unwrap());
-    let Some((_, LeaderRequest::Announce(sent))) = done.requests.last() else { panic!("{done:?}") };
-    let announce = crate::leader_rpc::Announce { request: 7, ..sent.clone() };
-    let mut request = LeaderRequest::Announce(crate::leader_rpc::Announce { proof: None, ..announce.clone() });
-    owner.add_proof(&StandInKeys::new(0), &[0; 32], &mut request);
-    assert!(announce.proof.is_some() && request == LeaderRequest::Announce(announce));
-    let (rng, out) = (&mut StdRng::seed_from_u64(1), &mut Done::default());
-    owner.on_request_sent(&mut crate::context::Ctx { now: Time(1_000_000), unix: 1, rng, out }, &request);
-    let answer = LeaderReply::Announced(Announced { request: 7, row: 1 });
-    at(&mut owner, 2, |client, ctx| client.on_leader_reply(ctx, answer));
-    assert_eq!(owner.publications(), (1, 1));
-}

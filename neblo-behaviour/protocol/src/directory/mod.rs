@@ -54,8 +54,6 @@ use super::path::PathUserCtx;
 use super::timers::TimerTable;
 use crate::address::OverlayAddr;
 
-former_names!(directory);
-
 /// Timers of the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DirectoryTimer {

@@ -186,13 +186,6 @@ pub enum Command<P> {
     RemoveCode { token: Token, code: CodeKey },
     /// Request a snapshot of the circle. Ends with `Circle`.
     DescribeCircle { token: Token },
-    /// The former name of [`CreateRing`](Self::CreateRing).
-    #[deprecated(note = "use `CreateRing`")]
-    Found {
-        token: Token,
-        /// Contacts of former members.
-        known: Vec<Contact<P>>,
-    },
     /// Request the facts that a status lacks. Ends with `Details`.
     Details { token: Token },
     /// Handle a private frame from [`Frame::read_private`](crate::node::Frame::read_private). No answer follows.
@@ -236,15 +229,6 @@ pub enum Command<P> {
     PostsSaved { number: u64, is_saved: bool },
     /// Set whether this node holds the posts of others for batches. It needs `RestorePosts` first. Ends with `Ok` or `Failed`.
     HoldPosts { token: Token, on: bool },
-    /// Make one attempt to hand an entry over, on a path of its own. Ends with `Ok` or `Failed` within ten seconds.
-    SendPost {
-        token: Token,
-        entry: TopicEntry,
-        /// The time of the next batch, in seconds since 1970. Without it, the entry appears at once.
-        batch: Option<u64>,
-        /// Post even with fewer than four subgroup members (design D18).
-        allow_weak: bool,
-    },
     /// Record how much the streams with a peer carry. It is `Heavy` at first. Send that again for a peer that has gone. No answer follows.
     RecordStreamLoad { peer: P, load: StreamLoad },
     /// Record that the [limit for the line](super::Event::RelayRate) has held a relayed stream back. No answer follows.
@@ -253,11 +237,15 @@ pub enum Command<P> {
     /// Record that the machine is on another network, so that the node measures its line again. No answer follows.
     #[doc(hidden)]
     RecordNetworkChange,
-    /// Do the same as `SendPost`, but end with `Submitted` or `Failed`. Of the failures, only `TimedOut` can leave a post with the circle.
+    /// Make one attempt to hand an entry over, on a path of its own. Ends with `Submitted` or `Failed` within ten seconds.
+    ///
+    /// Of the failures, only `TimedOut` can leave a post with the circle.
     SubmitEntry {
         token: Token,
         entry: TopicEntry,
+        /// The time of the next batch, in seconds since 1970. Without it, the entry appears at once.
         batch: Option<u64>,
+        /// Post even with fewer than four subgroup members (design D18).
         allow_weak: bool,
         /// How long a handover to a holder may wait for the moment of a cover handover. It adds to the ten seconds.
         max_wait: Duration,

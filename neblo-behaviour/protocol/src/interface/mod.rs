@@ -33,8 +33,6 @@ pub use stream::{Refusal, StreamHeader, StreamLoad};
 pub use topics::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord, Submitted, TopicEntry};
 pub(crate) use topics::{Custody, Entry, HolderTag, MAX_HOLDERS, MIDNIGHT_TOLERANCE, Post, Withdrawal};
 
-former_names!(interface);
-
 /// Largest payload of a message to an overlay address, in bytes.
 pub const MAX_PAYLOAD: usize = 64 * 1024;
 

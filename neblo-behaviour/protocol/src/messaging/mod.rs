@@ -56,8 +56,6 @@ use super::rate::{Limit, Rates};
 use super::seal::Keys;
 use crate::address::OverlayAddr;
 
-former_names!(messaging);
-
 /// Longest wait for a response.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
 

@@ -1,7 +1,5 @@
 //! Passes the application's commands to the parts.
 
-use std::time::Duration;
-
 use super::link_lifetime::LinkEnd;
 use super::log::log_answer;
 use super::{Node, Output, ReplyTo, Step, check_port, part};
@@ -159,18 +157,11 @@ impl<P: Peer> Node<P> {
                     self.start_topics(step).and_then(|()| part!(self, step, |ctx| self.topics.set_holding(ctx, on)));
                 Self::answer(step, token, set.map_or_else(Answer::Failed, |()| Answer::Ok));
             }
-            Command::SendPost { token, entry, batch, allow_weak } => {
-                let caller = Caller { token, wants_details: false, max_wait: Duration::ZERO };
-                let sent = self.submit_entry(step, caller, (entry, batch), allow_weak);
-                Self::answer_failure(step, token, sent);
-            }
             Command::SubmitEntry { token, entry, batch, allow_weak, max_wait } => {
-                let caller = Caller { token, wants_details: true, max_wait };
+                let caller = Caller { token, max_wait };
                 let sent = self.submit_entry(step, caller, (entry, batch), allow_weak);
                 Self::answer_failure(step, token, sent);
             }
-            #[allow(deprecated)]
-            Command::Found { token, known } => self.create_ring(step, token, known),
         }
     }
 

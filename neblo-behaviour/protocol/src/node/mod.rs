@@ -187,7 +187,7 @@ use part;
 /// A complete NEBLO node without sockets or clock.
 ///
 /// Call [`Node::process`] for each frame, expired timer and command. Before the next call, carry out everything that it has added to
-/// `out`, in order. The libp2p binding and the simulator do this. [`Node::handle`] is simpler, and leaves out private frames.
+/// `out`, in order. The libp2p binding and the simulator do this.
 ///
 /// In this example, two nodes join one ring without a network. The loop delivers their frames and keeps the time:
 ///
@@ -215,7 +215,7 @@ use part;
 /// let mut number = 0;
 /// while let Some(((now, _), (peer, input))) = inputs.pop_first() && now < Time(10_000_000) {
 ///     let (unix, mut out) = (1_800_000_000 + now.0 / 1_000_000, Vec::new());
-///     nodes.get_mut(&peer).unwrap().handle(now, unix, &mut rng, input, &mut out);
+///     nodes.get_mut(&peer).unwrap().process(now, unix, &mut rng, input, &mut out);
 ///     for output in out {
 ///         let (to, after, input) = match output {
 ///             Output::Send { to, frame, .. } => (to.peer, LATENCY, Input::Received { from: peer, frame }),

@@ -30,8 +30,6 @@ use super::seal::KeyCtx;
 use super::seen::Seen;
 use crate::address::OverlayAddr;
 
-former_names!(paper);
-
 /// Settings of the mechanism.
 #[derive(Clone, Debug)]
 pub struct PaperConfig {

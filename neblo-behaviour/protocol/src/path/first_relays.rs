@@ -183,7 +183,7 @@ impl<'a, P: Peer> Candidates<'a, P> {
 #[derive_where(Default)]
 pub struct FirstRelays<P> {
     relays: Vec<FirstRelay<P>>,
-    /// `None` until the owner has drawn for good. Relays that release 0.2.1 has saved have none either.
+    /// `None` until the owner has drawn for good. A saved list may have none either.
     last_draw: Option<Draw>,
     /// The time of that draw, if it was in this run.
     drawn_at: Time,

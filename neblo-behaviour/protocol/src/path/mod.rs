@@ -47,6 +47,7 @@ mod relay;
 mod relay_table;
 mod renewal;
 mod repair;
+mod saved_relays;
 mod speeds;
 mod streams;
 #[cfg(test)]
@@ -64,7 +65,6 @@ use delayed_breaks::DelayedBreaks;
 pub(crate) use detours::DetourMessage;
 use detours::Detours;
 use ends::Ends;
-pub(crate) use first_relays::Draw;
 pub use first_relays::FirstRelays;
 pub use inspection::{odds_of_exposure, odds_of_exposure_to};
 pub use message::*;
@@ -89,8 +89,6 @@ use super::rate::{Limit, Rates};
 use super::seal::KeyCtx;
 use super::timers::TimerTable;
 use crate::address::OverlayAddr;
-
-former_names!(path);
 
 /// A subgroup as paths see it: its leader, and the members that may relay.
 #[derive(Clone, Debug, PartialEq, Eq)]

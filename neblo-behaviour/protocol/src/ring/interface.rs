@@ -97,10 +97,4 @@ pub enum RingInput<P> {
     Dead(P),
     /// This peer's own transport addresses have changed.
     Contact(Contact<P>),
-    /// The former name of [`CreateRing`](Self::CreateRing).
-    #[deprecated(note = "use `CreateRing`")]
-    Found {
-        /// This peer's new place.
-        me: Principal<P>,
-    },
 }

@@ -58,8 +58,6 @@ use roster::{Departure, SmallRing};
 use stabilise::Question;
 use successors::Successors;
 
-former_names!(ring);
-
 /// Time-out for a question to another member. It does not mean a death.
 ///
 /// Tuned by hand: longer than three unanswered probes, which reveal a death sooner.
@@ -242,8 +240,6 @@ impl<P: Peer> Ring<P> {
             RingInput::Expired(timer) => self.on_timer(ctx, timer),
             RingInput::Dead(peer) => self.on_peer_dead(ctx, peer),
             RingInput::Contact(contact) => self.set_contact(ctx, contact),
-            #[allow(deprecated)]
-            RingInput::Found { me } => self.create_ring(ctx, me),
         }
     }
 

@@ -64,8 +64,6 @@ use super::seal::KeyCtx;
 use super::timers::TimerTable;
 use crate::address::OverlayAddr;
 
-former_names!(subgroup);
-
 /// Timers of subgroups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SubgroupTimer {

@@ -239,7 +239,7 @@ fn a_holder_sends_a_receipt_only_after_it_has_saved_the_post() {
 fn a_call_succeeds_only_after_the_authors_own_log_has_the_post() {
     let mut author = Host::start(AUTHOR);
     let post = create_post(0, 10);
-    let caller = Caller { token: 1, wants_details: false, max_wait: Duration::ZERO };
+    let caller = Caller { token: 1, max_wait: Duration::ZERO };
     author.act(|topics, ctx| topics.submit(ctx, caller, post.clone(), None, false).unwrap());
     let (number, handover) = author.list_handovers(LEADER).remove(0);
     let receipt = Receipt { refusal: None, state: None };
@@ -248,7 +248,7 @@ fn a_call_succeeds_only_after_the_authors_own_log_has_the_post() {
     author.act(|topics, ctx| topics.end_attempt(ctx, number, Some(&sealed[..])));
     let has_succeeded = |author: &Host| {
         let mut events = author.done.events.iter();
-        events.any(|event| matches!(event, TopicEvent::Answer(_, answer) if matches!(**answer, Answer::Ok)))
+        events.any(|event| matches!(event, TopicEvent::Answer(_, answer) if matches!(**answer, Answer::Submitted(_))))
     };
     assert!(!has_succeeded(&author));
 

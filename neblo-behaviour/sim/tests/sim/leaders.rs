@@ -493,15 +493,6 @@ fn two_members_that_take_over_at_once_leave_one_leader() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn only_the_first_candidate_has_a_leader_to_replace() {
-    let sim = start_ready_network(1_535, 5, 8);
-    let order: Vec<u32> = list(&sim, 0).members.iter().map(|member| member.contact.peer).collect();
-    let replaces = order.iter().map(|peer| sim.node(*peer).subgroups().leader_to_replace().map(|leader| leader.peer));
-    assert_eq!(replaces.collect::<Vec<_>>(), [None, Some(order[0]), None, None, None]);
-}
-
-#[test]
 fn a_leader_learns_at_once_that_another_subgroup_can_hide_it() {
     for seed in seeds(1_540..1_544) {
         let config = Config::default().with_subgroup_size(4);

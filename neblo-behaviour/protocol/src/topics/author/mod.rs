@@ -42,7 +42,6 @@ const MAX_CALLS: usize = 256;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Caller {
     pub(crate) token: Token,
-    pub(crate) wants_details: bool,
     pub(crate) max_wait: Duration,
 }
 
@@ -180,10 +179,9 @@ impl<P: Peer> Topics<P> {
 
     fn end_call(&mut self, ctx: &mut TopicCtx<'_, P>, call: Call<P>, result: Result<(), Failure>) {
         self.forget_holder(ctx, call.chosen);
-        let Some(Caller { token, wants_details, .. }) = call.caller else { return };
+        let Some(Caller { token, .. }) = call.caller else { return };
         let answer = match result {
-            Ok(()) if wants_details => Answer::Submitted(self.describe_submission(&call)),
-            Ok(()) => Answer::Ok,
+            Ok(()) => Answer::Submitted(self.describe_submission(&call)),
             Err(failure) => Answer::Failed(failure),
         };
         ctx.out.emit(TopicEvent::Answer(token, Box::new(answer)));

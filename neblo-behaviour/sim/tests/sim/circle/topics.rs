@@ -39,10 +39,16 @@ impl Friends {
         let mut answer = None;
         for _ in 0..5 {
             let entry = entry.clone();
-            let token = self.sim.command(peer, |token| Command::SendPost { token, entry, batch, allow_weak: true });
+            let token = self.sim.command(peer, |token| Command::SubmitEntry {
+                token,
+                entry,
+                batch,
+                allow_weak: true,
+                max_wait: Duration::ZERO,
+            });
             self.sim.run(Duration::from_secs(11));
             answer = self.sim.answers(peer, token).last().cloned();
-            if matches!(answer, Some(Answer::Ok)) {
+            if matches!(answer, Some(Answer::Submitted(_))) {
                 break;
             }
         }
@@ -76,7 +82,7 @@ fn each_post_takes_a_path_of_its_own() {
     friends.sim.run(Duration::from_secs(30));
     let hops = friends.watch_handovers();
     for number in 0..40 {
-        assert!(matches!(friends.post(3, &"x".repeat(number * 200), None), Some(Answer::Ok)));
+        assert!(matches!(friends.post(3, &"x".repeat(number * 200), None), Some(Answer::Submitted(_))));
     }
     let ends: BTreeSet<_> = hops.borrow().iter().filter(|hop| hop.to == 0).map(|hop| (hop.from, hop.path_id)).collect();
     let last_relays: BTreeSet<_> = ends.iter().map(|(last_relay, _)| *last_relay).collect();
@@ -90,7 +96,7 @@ fn members_of_an_earlier_release_relay_posts_and_under_such_a_leader_the_others_
     friends.start_topics(0..1);
     friends.start_topics(4..5);
     friends.sim.run(Duration::from_secs(30));
-    assert!(matches!(friends.post(4, "note", None), Some(Answer::Ok)));
+    assert!(matches!(friends.post(4, "note", None), Some(Answer::Submitted(_))));
 
     friends.sim.kill(0);
     friends.wait_until_together(&[1, 2, 3, 4, 5], 120);
@@ -115,7 +121,7 @@ fn keys_rotate_and_posts_and_paths_go_on() {
         keys.extend(home.list.members.iter().map(|member| member.sealing));
         assert_eq!(node.paths().leader_key(Purpose::Publishing), home.leader().map(|leader| leader.sealing));
         let batch = BatchSchedule::default().find_next(friends.sim.unix());
-        assert!(matches!(friends.post(3, &hour.to_string(), Some(batch)), Some(Answer::Ok)), "hour {hour}");
+        assert!(matches!(friends.post(3, &hour.to_string(), Some(batch)), Some(Answer::Submitted(_))), "hour {hour}");
     }
     assert_eq!(keys.len(), 3 * 5);
 }
@@ -163,7 +169,7 @@ fn run_six_weeks(seed: u64) -> Vec<Vec<[BTreeSet<u32>; 2]>> {
         for author in LAPTOPS.filter(|author| planned.contains(&(step, *author))) {
             let text = format!("{author} at {step}");
             let answer = friends.post(author, &text, Some(batch));
-            assert!(matches!(answer, Some(Answer::Ok)), "seed {seed}, {text}: {answer:?}");
+            assert!(matches!(answer, Some(Answer::Submitted(_))), "seed {seed}, {text}: {answer:?}");
             let online: BTreeSet<_> = friends.sim.living().into_iter().filter(|peer| LAPTOPS.contains(peer)).collect();
             waiting.push((author, text, batch, online));
         }
