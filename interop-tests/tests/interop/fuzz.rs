@@ -58,7 +58,6 @@ macro_rules! fuzz_each {
 
 fuzz_each! {
     frame: "frame", Frame::<PeerId>::to_bytes, Frame::from_bytes;
-    private_frame: "private frame", Vec::<u8>::clone, Frame::<PeerId>::read_private;
     envelope: "envelope", Envelope::to_bytes, Envelope::from_bytes;
     leader_reply: "leader's reply", LeaderReply::to_bytes, LeaderReply::from_bytes;
     stream_header: "stream header", StreamHeader::to_bytes, StreamHeader::from_bytes;

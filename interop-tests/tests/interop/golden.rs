@@ -11,8 +11,8 @@ use neblo_behaviour::protocol::cost::JoinCost;
 use neblo_behaviour::protocol::directory::LeaderLookup;
 use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
 use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderReply, Resolved, SEALED_SIZES};
+use neblo_behaviour::protocol::node::Frame;
 use neblo_behaviour::protocol::node::RingRequest;
-use neblo_behaviour::protocol::node::{Frame, LinkHello};
 use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
 use neblo_behaviour::protocol::seal::{Keys, SEAL_OVERHEAD};
 use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
@@ -110,20 +110,9 @@ fn walk(bytes: &[u8], at: usize, maps: &mut Vec<(usize, usize)>) -> usize {
     next
 }
 
-/// Decodes a frame that `Frame` cannot hold, and encodes it again.
-fn read_private(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
-    match LinkHello::from_frame(bytes) {
-        Err(WireError::UnknownKind) => Frame::<PeerId>::read_private(bytes),
-        hello => hello.map(|hello| hello.to_frame()),
-    }
-}
-
-/// Decodes a frame as a node does, private or released, and encodes it again.
+/// Decodes a frame, and encodes it again.
 pub(crate) fn read_frame(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
-    match read_private(bytes) {
-        Err(WireError::UnknownKind) => Frame::<PeerId>::from_bytes(bytes).map(|frame| frame.to_bytes()),
-        read => read,
-    }
+    Frame::<PeerId>::from_bytes(bytes).map(|frame| frame.to_bytes())
 }
 
 #[test]
@@ -136,9 +125,9 @@ fn every_frame_has_its_golden_bytes() {
     for (name, frame) in &others {
         check(name, frame, Frame::to_bytes, Frame::from_bytes);
     }
-    let private = samples::private();
-    for (name, bytes) in &private {
-        check(name, bytes, Vec::clone, read_private);
+    let written = samples::written_as_cbor();
+    for (name, bytes) in &written {
+        check(name, bytes, Vec::clone, read_frame);
     }
     let headers = [
         ("stream-header", samples::stream_header()),
@@ -156,7 +145,7 @@ fn every_frame_has_its_golden_bytes() {
 
     let names = frames.keys().map(String::as_str).chain(headers.iter().map(|(name, _)| *name));
     let names = names.chain(hits.iter().map(|(name, _)| *name));
-    let names = names.chain(others.iter().map(|(name, _)| *name)).chain(private.iter().map(|(name, _)| *name));
+    let names = names.chain(others.iter().map(|(name, _)| *name)).chain(written.iter().map(|(name, _)| *name));
     let names: BTreeSet<_> = names.map(str::to_owned).chain(frameless_names()).collect();
     assert_eq!(self::names(), names, "files of kinds that there are");
 }
@@ -265,8 +254,8 @@ fn the_golden_sealed_envelope_opens() {
 fn kinds_are_numbered_without_gaps_and_others_are_unknown() {
     // Known kinds by the bytes before them. A frame names its family, then its kind, and some kinds have kinds of their own.
     let mut known: BTreeMap<Vec<u8>, BTreeSet<u8>> = BTreeMap::new();
-    let released = samples::frames().into_values().map(|frame| frame.to_bytes());
-    for bytes in released.chain(samples::private().into_iter().map(|(_, bytes)| bytes)) {
+    let typed = samples::frames().into_values().map(|frame| frame.to_bytes());
+    for bytes in typed.chain(samples::written_as_cbor().into_iter().map(|(_, bytes)| bytes)) {
         for at in (0..bytes.len()).step_by(2).take_while(|at| bytes[*at] == 0x82) {
             known.entry(bytes[..=at].to_vec()).or_default().insert(bytes[at + 1]);
         }

@@ -219,8 +219,8 @@ pub(crate) fn with_more() -> Vec<(&'static str, Frame<PeerId>)> {
     ]
 }
 
-/// Private frames. No public type holds them, so they are written as CBOR.
-pub(crate) fn private() -> Vec<(&'static str, Vec<u8>)> {
+/// Frames that are written as CBOR, because other crates cannot name most of their records.
+pub(crate) fn written_as_cbor() -> Vec<(&'static str, Vec<u8>)> {
     let bytes = |byte, len| Value::Bytes(vec![byte; len]);
     let next = Value::Bytes(peer(2).to_bytes());
     let (founder, code, member, signature) = (bytes(1, 36), bytes(2, 36), bytes(3, 36), bytes(4, 64));
@@ -289,14 +289,7 @@ fn encode(value: &Value) -> Vec<u8> {
 }
 
 fn hello() -> Hello {
-    Hello {
-        versions: 0b10,
-        features: 0,
-        incarnation: 0x0102_0304_0506_0708,
-        max_frame: 163_840,
-        addresses: None,
-        clock: None,
-    }
+    Hello { versions: 0b10, features: 0, incarnation: 0x0102_0304_0506_0708, max_frame: 163_840, ..Hello::default() }
 }
 
 /// Frames that use a return onion instead of a track.

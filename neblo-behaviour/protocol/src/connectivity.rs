@@ -32,15 +32,15 @@ const MAX_DIRECT: usize = 4_096;
 
 record! {
     /// Tells a fellow member how well the sender connects. Sending it also opens a connection for a check.
-    pub(crate) struct ConnectivityReport {
+    pub struct ConnectivityReport {
         /// The sender reaches more than a quarter of the members only through circuits.
         1 => is_limited: bool,
     }
 }
 
 /// Timers of the checks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ConnectivityTimer<P> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ConnectivityTimer<P> {
     /// Connect to this member.
     BeginCheck(P),
     /// Stop waiting for a direct connection to this member.

@@ -1,8 +1,7 @@
 //! Handles due events: passes inputs to nodes and carries out their outputs.
 
 use super::Simulation;
-use super::queue::{AnyFrame, Due};
-use neblo_protocol::interface::Event;
+use super::queue::Due;
 use neblo_protocol::node::{Input, Output, Timer};
 
 impl Simulation {
@@ -60,8 +59,7 @@ impl Simulation {
 
     fn carry_out(&mut self, peer: u32, output: Output<u32>) {
         match output {
-            Output::Send { to, frame, .. } => self.send(peer, &to, AnyFrame::Released(frame)),
-            Output::Event(Event::SendFrame { to, frame, .. }) => self.send(peer, &to, AnyFrame::Private(frame)),
+            Output::Send { to, frame, .. } => self.send(peer, &to, frame),
             Output::Arm { after, timer: Timer::Link(timer) }
                 if self.models_links && self.suspend_timer(peer, after, timer) => {}
             Output::Arm { after, timer } => {

@@ -153,8 +153,6 @@ pub struct Simulation {
     ignores_early: bool,
     watcher: Option<Watcher>,
     filter: Option<Filter>,
-    /// Hosts that get no private frames.
-    old_hosts: Vec<u32>,
 
     // Results
     trace: Trace,
@@ -206,7 +204,6 @@ impl Simulation {
             ignores_early: false,
             watcher: None,
             filter: None,
-            old_hosts: Vec::new(),
 
             trace: Trace::default(),
             events: Vec::new(),
@@ -354,11 +351,6 @@ impl Simulation {
     /// Delivers only frames for which `passes` is true. This simulates hosts that withhold frames.
     pub fn filter_frames(&mut self, passes: impl FnMut(&Sent<'_>) -> bool + 'static) {
         self.filter = Some(Box::new(passes));
-    }
-
-    /// Withholds private frames from a host, as if it ran a release that skips them.
-    pub fn withhold_private_frames(&mut self, peer: u32) {
-        self.old_hosts.push(peer);
     }
 
     /// Returns all events since the last [`take_events`](Self::take_events).

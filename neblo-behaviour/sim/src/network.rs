@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::queue::{AnyFrame, Due};
+use super::queue::Due;
 use super::traces::Latencies;
 use super::{Sent, Simulation, latency};
 use neblo_protocol::context::{Contact, chance};
-use neblo_protocol::interface::Command;
 use neblo_protocol::node::{Frame, Input};
 use neblo_protocol::prefix::is_circuit;
 
@@ -116,7 +115,7 @@ impl Simulation {
 
     fn record_connection(&mut self, one: u32, other: u32, after: Duration, is_direct: bool) {
         for (to, peer) in [(one, other), (other, one)] {
-            let input = Input::Command(Command::RecordConnection { peer, is_direct });
+            let input = Input::Route { peer, is_direct };
             self.queue.push(self.now + after, Due::Input(to, Box::new(input)));
         }
     }
@@ -130,7 +129,7 @@ impl Simulation {
         if most == 0 { Duration::ZERO } else { Duration::from_micros(self.rng.next_u64() % most) }
     }
 
-    pub(super) fn send(&mut self, from: u32, to: &Contact<u32>, frame: AnyFrame) {
+    pub(super) fn send(&mut self, from: u32, to: &Contact<u32>, frame: Box<Frame<u32>>) {
         let other = to.peer;
         if self.connections.has(from, other) {
             return self.transmit(from, other, frame);
@@ -139,24 +138,12 @@ impl Simulation {
     }
 
     /// Counts a frame, and shows it to the test. Returns false if the test withholds it.
-    fn observe(&mut self, from: u32, to: u32, frame: &AnyFrame) -> bool {
-        let kind = if let AnyFrame::Released(frame) = frame { frame.kind() } else { "private" };
+    fn observe(&mut self, from: u32, to: u32, frame: &Frame<u32>) -> bool {
+        let kind = frame.kind();
         *self.frames.entry(kind).or_insert(0) += 1;
         if self.counts_bytes {
-            *self.bytes.entry(kind).or_insert(0) += match frame {
-                AnyFrame::Released(frame) => frame.encoded_len() as u64,
-                AnyFrame::Private(bytes) => bytes.len() as u64,
-            };
+            *self.bytes.entry(kind).or_insert(0) += frame.encoded_len() as u64;
         }
-        let frame = match frame {
-            AnyFrame::Released(frame) => frame,
-            AnyFrame::Private(bytes) => {
-                bytes.iter().for_each(|byte| self.trace.add(u64::from(*byte)));
-                // The test sees as much of it as a released frame holds.
-                let Ok(frame) = Frame::from_bytes(bytes) else { return !self.old_hosts.contains(&to) };
-                &Box::new(frame)
-            }
-        };
         frame.hash(&mut self.trace);
         if let Some(watcher) = &mut self.watcher {
             watcher(Sent { at: self.now, from, to, frame });
@@ -164,7 +151,7 @@ impl Simulation {
         self.filter.as_mut().is_none_or(|passes| passes(&Sent { at: self.now, from, to, frame }))
     }
 
-    fn transmit(&mut self, from: u32, to: u32, frame: AnyFrame) {
+    fn transmit(&mut self, from: u32, to: u32, frame: Box<Frame<u32>>) {
         if !self.observe(from, to, &frame) {
             return;
         }
@@ -179,7 +166,7 @@ impl Simulation {
         self.queue.push(self.now + after, Due::Frame { from, to, frame });
     }
 
-    pub(super) fn dial(&mut self, from: u32, to: &Contact<u32>, frame: Option<AnyFrame>) {
+    pub(super) fn dial(&mut self, from: u32, to: &Contact<u32>, frame: Option<Box<Frame<u32>>>) {
         if self.connections.has(from, to.peer) {
             return;
         }
@@ -190,7 +177,7 @@ impl Simulation {
         self.queue.push(self.now + after, Due::Dialled { from, to: to.peer, frame });
     }
 
-    pub(super) fn on_dialled(&mut self, from: u32, to: u32, frame: Option<AnyFrame>) {
+    pub(super) fn on_dialled(&mut self, from: u32, to: u32, frame: Option<Box<Frame<u32>>>) {
         if !self.hosts[from as usize].alive {
             return;
         }
@@ -220,9 +207,9 @@ impl Simulation {
         if has_peer_restarted {
             self.input(host, Input::Restarted(peer));
         } else if has_missed_end {
-            self.input(host, Input::Command(Command::EndLink { peer }));
+            self.input(host, Input::LinkReset(peer));
         }
-        self.input(host, Input::Command(Command::BeginLink { peer }));
+        self.input(host, Input::LinkBegan(peer));
     }
 
     /// Ends the link between two hosts and begins the next, as the binding does when a connection has lost a frame.
@@ -237,13 +224,9 @@ impl Simulation {
         }
     }
 
-    pub(super) fn on_frame(&mut self, from: u32, to: u32, frame: AnyFrame) {
+    pub(super) fn on_frame(&mut self, from: u32, to: u32, frame: Box<Frame<u32>>) {
         if self.connections.has(to, from) {
-            let input = match frame {
-                AnyFrame::Released(frame) => Input::Received { from, frame },
-                AnyFrame::Private(frame) => Input::Command(Command::ReceiveFrame { from, frame }),
-            };
-            return self.input(to, input);
+            return self.input(to, Input::Received { from, frame });
         }
         if self.hosts[from as usize].stale.contains(&to) {
             return;

@@ -15,13 +15,6 @@ pub(super) struct StreamStep {
     pub(super) header: StreamHeader,
 }
 
-/// A frame in transit.
-pub(super) enum AnyFrame {
-    Released(Box<Frame<u32>>),
-    /// The bytes of a frame that [`Frame`] cannot hold.
-    Private(Vec<u8>),
-}
-
 /// A scheduled event.
 pub(super) enum Due {
     Input(u32, Box<Input<u32>>),
@@ -39,12 +32,12 @@ pub(super) enum Due {
     Frame {
         from: u32,
         to: u32,
-        frame: AnyFrame,
+        frame: Box<Frame<u32>>,
     },
     Dialled {
         from: u32,
         to: u32,
-        frame: Option<AnyFrame>,
+        frame: Option<Box<Frame<u32>>>,
     },
     /// Copies of a multicast message arrive.
     Multicast(u64),

@@ -101,6 +101,16 @@ pub(super) fn name(frame: &Frame<PeerId>) -> String {
             PaperMessage::RequestCrosses(_) => "request-crosses",
             PaperMessage::RequestDown(_) => "request-down",
         },
+        Frame::Connectivity(_)
+        | Frame::Closing(_)
+        | Frame::Topics(_)
+        | Frame::SizeLimit(_)
+        | Frame::OpenServer(_)
+        | Frame::Detour(_)
+        | Frame::CompareHeads(_)
+        | Frame::Parting(_)
+        | Frame::Stranded(_)
+        | Frame::ClaimConnection(_) => panic!("`written_as_cbor` names the samples of this kind"),
     };
     format!("{}-{which}", frame.kind())
 }

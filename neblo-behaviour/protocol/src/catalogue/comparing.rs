@@ -21,7 +21,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 record! {
     /// Asks a neighbour in the multicast for all its heads, unless they have this hash.
-    pub(crate) struct CompareHeads { 1 => heads: Digest }
+    pub struct CompareHeads { 1 => heads: Digest }
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -30,7 +30,7 @@ pub(super) type CodeId = (Identity, CodeKey);
 
 record! {
     /// Names members that stay behind a code. It closes the code if its inviter has signed it.
-    pub(crate) struct ClosingRecord {
+    pub struct ClosingRecord {
         1 => by: Chain,
         2 => inviter: Identity,
         3 => code: CodeKey,
@@ -43,17 +43,17 @@ record! {
 
 record! {
     /// Asks a member for its closings, unless it has the same as the sender.
-    pub(crate) struct CompareClosings { 1 => digest: Option<[u8; 8]>, 2 => answer: bool }
+    pub struct CompareClosings { 1 => digest: Option<[u8; 8]>, 2 => answer: bool }
 }
 
 record! {
     /// Closings that members have signed.
-    pub(crate) struct ClosingList { 1 => closings: List<ClosingRecord, MAX_CLOSINGS_AT_ONCE> }
+    pub struct ClosingList { 1 => closings: List<ClosingRecord, MAX_CLOSINGS_AT_ONCE> }
 }
 
 choice! {
     /// Spreads closings among the members.
-    pub(crate) enum ClosingMessage {
+    pub enum ClosingMessage {
         0 => Compare(CompareClosings),
         1 => Closings(ClosingList),
     }

@@ -10,7 +10,7 @@ pub(crate) const MAX_SUBGROUP_SIZE: usize = 150;
 
 record! {
     /// Raises the number of members at which a circle is full. The largest one counts.
-    pub(crate) struct SizeLimit {
+    pub struct SizeLimit {
         1 => by: Chain,
         2 => members: u8,
         3 => signature: Blob<96>,

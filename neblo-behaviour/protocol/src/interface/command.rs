@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use super::{
-    Announcement, Failure, HandlerKind, Hit, Obstacle, Passage, PublicationId, Recipients, ShelfRow, StreamLoad, Token,
-    TopicEntry,
-};
+use super::{Announcement, Failure, HandlerKind, Hit, Passage, PublicationId, Recipients, ShelfRow, Token, TopicEntry};
 use crate::address::OverlayAddr;
 use crate::circle::{Closing, CodeKey, Removal};
 use crate::context::Contact;
@@ -188,19 +185,6 @@ pub enum Command<P> {
     DescribeCircle { token: Token },
     /// Request the facts that a status lacks. Ends with `Details`.
     Details { token: Token },
-    /// Handle a private frame from [`Frame::read_private`](crate::node::Frame::read_private). No answer follows.
-    ReceiveFrame {
-        /// The sender, authenticated by the connection.
-        from: P,
-        /// The encoded frame.
-        frame: Vec<u8>,
-    },
-    /// Record how a peer is connected. Send it when the first connection opens, and when the answer changes. No answer follows.
-    RecordConnection {
-        peer: P,
-        /// Whether one of the connections runs through no circuit relay.
-        is_direct: bool,
-    },
     /// Publish like `Announce`, but without hiding this node (design D37). Requesters stay hidden.
     ///
     /// Under the paper's policy, it hides the node all the same.
@@ -229,14 +213,6 @@ pub enum Command<P> {
     PostsSaved { number: u64, is_saved: bool },
     /// Set whether this node holds the posts of others for batches. It needs `RestorePosts` first. Ends with `Ok` or `Failed`.
     HoldPosts { token: Token, on: bool },
-    /// Record how much the streams with a peer carry. It is `Heavy` at first. Send that again for a peer that has gone. No answer follows.
-    RecordStreamLoad { peer: P, load: StreamLoad },
-    /// Record that the [limit for the line](super::Event::RelayRate) has held a relayed stream back. No answer follows.
-    #[doc(hidden)]
-    RecordHeldBack,
-    /// Record that the machine is on another network, so that the node measures its line again. No answer follows.
-    #[doc(hidden)]
-    RecordNetworkChange,
     /// Make one attempt to hand an entry over, on a path of its own. Ends with `Submitted` or `Failed` within ten seconds.
     ///
     /// Of the failures, only `TimedOut` can leave a post with the circle.
@@ -252,23 +228,6 @@ pub enum Command<P> {
     },
     /// Stop serving a publication as if this node had gone. In a circle, its row stays for days (design D31). No answer follows.
     Abandon { publication: PublicationId },
-    /// A link has begun with a peer that numbers its links (design D46). This replaces `Input::Connected`. No answer follows.
-    BeginLink { peer: P },
-    /// A link has ended, but the peer may be alive. It has given this node up, or a frame was lost. No answer follows.
-    EndLink { peer: P },
-    /// Record whether the transport of a link notices a dead connection by itself, as QUIC does. The node assumes that until it hears
-    /// otherwise. No answer follows.
-    RecordKeepAlive { peer: P, has_keep_alive: bool },
     /// Set whether this node should be a client, which owns no range (design D48). No answer follows.
     SetClientMode { is_client: bool },
-    /// Record what keeps this node from a peer, or that nothing does any more (design D49). No answer follows.
-    RecordObstacle { peer: P, obstacle: Option<Obstacle> },
-    /// Record whether the swarm has room for further peers. The node assumes that until it hears otherwise. No answer follows.
-    RecordRoom { has_room: bool },
-    /// Record how many peers this node may keep at most. A leader sizes its subgroup by that. No answer follows.
-    RecordMaxPeers { max_peers: Option<usize> },
-    /// Tell a peer that this node keeps their connection alive no more, for lack of room. No answer follows.
-    AnnounceParting { peer: P },
-    /// Tell a peer that the application here uses the connection that it has dialled. No answer follows.
-    ClaimConnection { peer: P },
 }

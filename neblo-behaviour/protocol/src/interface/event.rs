@@ -1,6 +1,6 @@
 //! Events for the application.
 
-use super::{CatalogueState, Lane, Passing, PostRecord, PublicationId, RangeWork, ShelfRow, TopicEntry};
+use super::{CatalogueState, Passing, PostRecord, PublicationId, RangeWork, ShelfRow, TopicEntry};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::context::Contact;
 
@@ -145,15 +145,6 @@ pub enum Event<P> {
         query: Vec<u8>,
         /// Most rows to return.
         limit: u16,
-    },
-    /// Send a private frame, as for [`Output::Send`](crate::node::Output::Send). Only [`Node::process`](crate::Node::process) emits it.
-    SendFrame {
-        /// The receiver.
-        to: Contact<P>,
-        /// The lane that carries it.
-        lane: Lane,
-        /// The encoded frame.
-        frame: Vec<u8>,
     },
     /// The link for [`Command::AnnounceOpenly`](super::Command::AnnounceOpenly) has broken. The node sets up another one.
     OpenPathLost,

@@ -25,7 +25,7 @@ pub(crate) type HolderTag = [u8; 8];
 
 record! {
     /// A post.
-    pub(crate) struct Post {
+    pub struct Post {
         1 => topic: Blob<MAX_TOPIC>,
         /// The day on which it is due, counted from 1970.
         2 => day: u32,
@@ -38,7 +38,7 @@ record! {
 record! {
     @secret
     /// Takes the place of a post. It has the same id only if its secret is right, so anybody can check it without the post.
-    pub(crate) struct Withdrawal {
+    pub struct Withdrawal {
         1 => topic: Blob<MAX_TOPIC>,
         2 => day: u32,
         3 => secret: [u8; 32],
@@ -51,7 +51,7 @@ record! {
 
 record! {
     /// The holders that may have a post until its batch. A post that has appeared at once has none.
-    pub(crate) struct Custody {
+    pub struct Custody {
         1 => batch: u64,
         2 => holders: List<HolderTag, MAX_HOLDERS>,
         /// Covers the rest of the token, and its circle. Tokens of release 0.2.4 have none.
@@ -61,7 +61,7 @@ record! {
 
 choice! {
     /// An entry of a topic.
-    pub(crate) enum Entry {
+    pub enum Entry {
         0 => Post(Post),
         1 => Withdrawal(Withdrawal),
     }

@@ -5,10 +5,8 @@ use std::collections::VecDeque;
 use derive_where::derive_where;
 
 use super::link_lifetime::LinkEnd;
-use super::{AnyFrame, Frame, Node, Output, PrivateFrame, Step, part};
-use crate::codec::to_bytes;
-use crate::context::{Contact, Peer};
-use crate::interface::Event;
+use super::{Frame, Node, Output, Step, part};
+use crate::context::Peer;
 use crate::ring::RingMessage;
 use crate::subgroup::SubgroupMessage;
 
@@ -21,10 +19,10 @@ const MAX_HELD_BYTES: usize = 1 << 20;
 /// Frames that wait for the pass of their sender, each with its length.
 #[derive(Debug)]
 #[derive_where(Default)]
-pub(super) struct HeldFrames<P>(VecDeque<(P, usize, AnyFrame<P>)>);
+pub(super) struct HeldFrames<P>(VecDeque<(P, usize, Frame<P>)>);
 
 impl<P: Peer> HeldFrames<P> {
-    fn push(&mut self, from: P, frame: AnyFrame<P>) {
+    fn push(&mut self, from: P, frame: Frame<P>) {
         if self.0.iter().filter(|(peer, ..)| *peer == from).count() < MAX_HELD_PER_PEER {
             self.0.push_back((from, frame.encoded_len(), frame));
         }
@@ -34,24 +32,21 @@ impl<P: Peer> HeldFrames<P> {
         }
     }
 
-    pub(super) fn take(&mut self, from: P) -> Vec<AnyFrame<P>> {
+    pub(super) fn take(&mut self, from: P) -> Vec<Frame<P>> {
         let (taken, others): (VecDeque<_>, _) = self.0.drain(..).partition(|(peer, ..)| *peer == from);
         self.0 = others;
         taken.into_iter().map(|(.., frame)| frame).collect()
     }
 }
 
-fn is_about_passes<P>(frame: &AnyFrame<P>) -> bool {
-    let AnyFrame::Released(frame) = frame else { return false };
-    matches!(**frame, Frame::Subgroup(SubgroupMessage::AskPasses(_) | SubgroupMessage::Passes(_)))
+fn is_about_passes<P>(frame: &Frame<P>) -> bool {
+    matches!(frame, Frame::Subgroup(SubgroupMessage::AskPasses(_) | SubgroupMessage::Passes(_)))
 }
 
-fn is_about_admission<P>(frame: &AnyFrame<P>) -> bool {
-    let AnyFrame::Released(released) = frame else {
-        return matches!(frame, AnyFrame::Private(PrivateFrame::Closing(_)));
-    };
-    is_about_passes(frame)
-        || matches!(**released, Frame::Subgroup(SubgroupMessage::CompareRemovals(_) | SubgroupMessage::Removals(_)))
+fn is_about_admission<P>(frame: &Frame<P>) -> bool {
+    let is_about_removals =
+        matches!(frame, Frame::Subgroup(SubgroupMessage::CompareRemovals(_) | SubgroupMessage::Removals(_)));
+    is_about_passes(frame) || is_about_removals || matches!(frame, Frame::Closing(_))
 }
 
 impl<P: Peer> Node<P> {
@@ -61,7 +56,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the frame if the parts may have it now. Otherwise, it waits for its sender's pass.
-    pub(super) fn admit(&mut self, step: &mut Step<'_, P>, from: P, frame: AnyFrame<P>) -> Option<AnyFrame<P>> {
+    pub(super) fn admit(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) -> Option<Frame<P>> {
         if self.config.circle.is_none() {
             return Some(frame);
         }
@@ -82,19 +77,6 @@ impl<P: Peer> Node<P> {
         let founder = answer.successors.iter().find(|member| Some(member.address) == answer.founder);
         founder.is_some_and(|founder| self.subgroups.refuses_as_latecomer(founder.contact.peer))
             && self.ring.successors().iter().all(|member| member.contact.peer != from)
-    }
-
-    pub(super) fn send_circle_messages(&mut self, step: &mut Step<'_, P>) {
-        for (to, message) in self.subgroups.take_closing_messages() {
-            Self::send_private(step, to, &PrivateFrame::Closing(message));
-        }
-        for (to, limit) in self.subgroups.take_size_limit_messages() {
-            Self::send_private(step, to, &PrivateFrame::SizeLimit(limit));
-        }
-    }
-
-    pub(super) fn send_private(step: &mut Step<'_, P>, to: Contact<P>, frame: &PrivateFrame<P>) {
-        Self::emit(step, Event::SendFrame { to, lane: frame.lane(), frame: to_bytes(frame) });
     }
 
     /// Handles the frames that have waited for a peer's pass.

@@ -1,6 +1,6 @@
 //! Connects the catalogue to the subgroup, the directory and the client.
 
-use super::{Node, Output, PrivateFrame, Step, other_leaders, part};
+use super::{Frame, Node, Output, Step, other_leaders, part};
 use crate::catalogue::{Catalogue, CatalogueEvent, Home};
 use crate::context::{Contact, Peer};
 
@@ -54,7 +54,7 @@ impl<P: Peer> Node<P> {
                 let others = others.filter(|_| self.config.circle.is_none());
                 let others = others.map(|other| (other.subgroup, other.contact)).collect();
                 for (peer, compare) in self.catalogue.take_due_comparisons(step.now) {
-                    Self::send_private(step, Contact::bare(peer), &PrivateFrame::CompareHeads(compare));
+                    Self::send(step, Contact::bare(peer), Frame::CompareHeads(compare));
                 }
                 part!(self, step, |ctx| self.catalogue.review(ctx, others));
             }

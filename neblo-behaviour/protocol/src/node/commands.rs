@@ -1,10 +1,9 @@
 //! Passes the application's commands to the parts.
 
-use super::link_lifetime::LinkEnd;
 use super::log::log_answer;
 use super::{Node, Output, ReplyTo, Step, check_port, part};
 use crate::context::Peer;
-use crate::interface::{Answer, Command, Failure, Obstacle, Token};
+use crate::interface::{Answer, Command, Failure, Token};
 use crate::messaging::OutgoingRequest;
 use crate::topics::Caller;
 
@@ -107,42 +106,7 @@ impl<P: Peer> Node<P> {
                 self.paths.prefer(relays);
             }
             Command::Details { token } => Self::answer(step, token, Answer::Details(Box::new(self.details()))),
-            Command::ReceiveFrame { from, frame } => self.on_frame_bytes(step, from, &frame),
-            Command::RecordStreamLoad { peer, load } => self.record_stream_load(step, peer, load),
-            Command::RecordHeldBack => self.line.record_held_back(),
-            Command::RecordNetworkChange => {
-                self.line.forget_speed();
-                self.measure_line(step);
-            }
-            Command::RecordConnection { peer, is_direct } => {
-                part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
-                self.obstacles.review_soon();
-            }
             Command::SetClientMode { is_client } => self.set_client_mode(step, is_client),
-            Command::RecordObstacle { peer, obstacle } => {
-                self.obstacles.record(peer, obstacle);
-                if obstacle == Some(Obstacle::NoRoom) {
-                    self.replace_gateway(step, peer, true);
-                }
-                self.refresh_soon(step);
-            }
-            Command::RecordRoom { has_room } => {
-                self.obstacles.record_room(has_room);
-                self.refresh_soon(step);
-            }
-            Command::RecordMaxPeers { max_peers } => {
-                part!(self, step, |ctx| self.subgroups.set_max_peers(ctx, max_peers));
-            }
-            Command::AnnounceParting { peer } => Self::announce_parting(step, peer),
-            Command::ClaimConnection { peer } => Self::claim_connection(step, peer),
-            Command::BeginLink { peer } => {
-                self.unnumbered_links.set_numbered(peer, true);
-                self.begin_link(step, peer);
-            }
-            Command::EndLink { peer } => self.end_link(step, peer, LinkEnd::Reset),
-            Command::RecordKeepAlive { peer, has_keep_alive } => {
-                part!(self, step, keyless | ctx | self.links.record_keep_alive(ctx, peer, has_keep_alive));
-            }
             Command::StartTopics => _ = self.start_topics(step),
             Command::RestorePosts { saved } => {
                 if self.start_topics(step).is_ok() {

@@ -118,6 +118,8 @@ impl<P: Peer> Node<P> {
             }
             SubgroupEvent::Admitted(peer) => self.on_admitted(step, peer),
             SubgroupEvent::Expel(peer) => self.expel(step, peer),
+            SubgroupEvent::SendClosing { to, message } => Self::send(step, to, Frame::Closing(message)),
+            SubgroupEvent::SendSizeLimit { to, limit } => Self::send(step, to, Frame::SizeLimit(*limit)),
             SubgroupEvent::CircleMemory(memory) => Self::emit(step, Event::CircleMemory(memory)),
             SubgroupEvent::LeaderFound { subgroup, leader } => {
                 part!(self, step, over_paths | ctx | self.directory.on_leader_found(ctx, subgroup, &leader));
@@ -177,6 +179,7 @@ impl<P: Peer> Node<P> {
                 part!(self, step, keyless | ctx | self.links.expect_answer(ctx, peer));
                 self.refresh_soon(step);
             }
+            PathEvent::SendDetour { to, message } => Self::send(step, to, Frame::Detour(message)),
             PathEvent::Faster => Self::emit(step, Event::FasterPaths),
             PathEvent::FirstRelaysChanged => Self::emit(step, Event::FirstRelays(self.paths.first_relays().save())),
         }

@@ -1,7 +1,4 @@
 //! Frames: the messages between two nodes.
-//!
-//! [`Frame`] and its records are released, and never change. [`PrivateFrame`] has all later kinds, and the records that have gained a
-//! field. On the wire, both share one numbering.
 
 use std::sync::Arc;
 
@@ -29,7 +26,7 @@ record! {
     pub struct Hello {
         /// Protocol versions of the sender, as a bit set (bit 1 = version 1).
         1 => versions: u64,
-        /// Features and notices, as a bit set. Bit 0 is [`TWIN`](Hello::TWIN).
+        /// Features and notices, as a bit set. See [`TWIN`](Hello::TWIN) and [`LIMITED_CIRCUIT`](Hello::LIMITED_CIRCUIT).
         2 => features: u64,
         /// A random number that identifies this run of the node.
         3 => incarnation: u64,
@@ -39,6 +36,14 @@ record! {
         5 => addresses: Option<Arc<Addresses>>,
         /// Seconds since 1970, by the sender's clock.
         6 => clock: Option<u64>,
+        /// The sender's number for this link (design D46). It grows with each link of an incarnation.
+        7 => link: Option<u64>,
+        /// The receiver's number for this link, if the sender knows it.
+        8 => peer_link: Option<u64>,
+        /// Frames that the sender has written for this link before it moved to this connection. Probes do not count.
+        9 => sent: Option<u64>,
+        /// The last eight bytes of the receiver's peer id, as the connection has proved it. A receiver with another key learns that so.
+        10 => receiver: Option<[u8; 8]>,
     }
 }
 
@@ -47,6 +52,8 @@ impl Hello {
     pub const VERSION_1: u64 = 1 << 1;
     /// In [`features`](Self::features): another node runs with the identity of the receiver.
     pub const TWIN: u64 = 1;
+    /// In [`features`](Self::features): this connection is a circuit with limits, so it should carry no streams.
+    pub const LIMITED_CIRCUIT: u64 = 1 << 1;
 }
 
 choice! {
@@ -68,35 +75,6 @@ choice! {
         6 => Directory(DirectoryMessage<P>),
         /// Paths under the paper's policy.
         7 => Paper(PaperMessage<P>),
-    }
-}
-
-record! {
-    /// Asks the receiver to take no first relay from the sender, who would see both ends of a stream to its own service.
-    pub(crate) struct OpenServer {}
-}
-
-record! {
-    /// The sender has no room for this connection, and keeps it alive no more (design D49).
-    pub(crate) struct Parting {}
-}
-
-record! {
-    /// The sender's application uses this connection too. The receiver must not close it, although it may have dialled it.
-    pub(crate) struct ClaimConnection {}
-}
-
-record! {
-    /// Tells the leader whether obstacles keep the sender from all other members. It can then relay for nobody.
-    pub(crate) struct Stranded {
-        /// 1: swarms refuse the connections. 2: only circuits with limits lead there. Without a known value, it is not stranded.
-        1 => obstacle: Option<u8>,
-    }
-}
-
-choice! {
-    /// A message that [`Frame`] cannot hold. Receivers try this type first, so it may take over a released kind.
-    pub(crate) enum PrivateFrame<P> {
         /// Checks of direct connections.
         8 => Connectivity(ConnectivityReport),
         /// Closed codes of a circle.
@@ -120,40 +98,30 @@ choice! {
     }
 }
 
-impl<P> PrivateFrame<P> {
-    pub(super) fn lane(&self) -> Lane {
-        match self {
-            Self::Topics(_) | Self::CompareHeads(_) => Lane::App,
-            _ => Lane::Urgent,
-        }
-    }
+record! {
+    /// Asks the receiver to take no first relay from the sender, who would see both ends of a stream to its own service.
+    pub struct OpenServer {}
 }
 
-/// A frame that has arrived.
-#[derive(Debug)]
-pub(super) enum AnyFrame<P> {
-    Released(Box<Frame<P>>),
-    Private(PrivateFrame<P>),
+record! {
+    /// The sender has no room for this connection, and keeps it alive no more (design D49).
+    pub struct Parting {}
 }
 
-impl<P: Peer> AnyFrame<P> {
-    pub(super) fn encoded_len(&self) -> usize {
-        match self {
-            Self::Released(frame) => encoded_len(frame),
-            Self::Private(frame) => encoded_len(frame),
-        }
+record! {
+    /// The sender's application uses this connection too. The receiver must not close it, although it may have dialled it.
+    pub struct ClaimConnection {}
+}
+
+record! {
+    /// Tells the leader whether obstacles keep the sender from all other members. It can then relay for nobody.
+    pub struct Stranded {
+        /// 1: swarms refuse the connections. 2: only circuits with limits lead there. Without a known value, it is not stranded.
+        1 => obstacle: Option<u8>,
     }
 }
 
 impl<P: Peer> Frame<P> {
-    /// Checks a *private* frame, which this type cannot hold, and returns it without unknown keys. Pass it to the node with
-    /// [`Command::ReceiveFrame`](crate::interface::Command::ReceiveFrame).
-    ///
-    /// Call this first for each frame. After [`WireError::UnknownKind`], try [`from_bytes`](Self::from_bytes).
-    pub fn read_private(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
-        from_bytes::<PrivateFrame<P>>(bytes).map(|frame| to_bytes(&frame))
-    }
-
     /// Encodes the frame.
     pub fn to_bytes(&self) -> Vec<u8> {
         to_bytes(self)
@@ -185,6 +153,8 @@ impl<P: Peer> Frame<P> {
     pub fn lane(&self) -> Lane {
         match self {
             Self::Messaging(_)
+            | Self::Topics(_)
+            | Self::CompareHeads(_)
             | Self::Directory(DirectoryMessage::Catalogue(_))
             | Self::Subgroup(SubgroupMessage::Line(_)) => Lane::App,
             _ => Lane::Urgent,
@@ -205,7 +175,18 @@ impl<P: Peer> Frame<P> {
             ),
             Self::Directory(DirectoryMessage::Catalogue(message)) => matches!(message, CatalogueMessage::Page(_)),
             Self::Directory(message) => !matches!(message, DirectoryMessage::TableKey(_)),
-            Self::Hello(_) | Self::Ring(_) => false,
+            Self::Hello(_)
+            | Self::Ring(_)
+            | Self::Connectivity(_)
+            | Self::Closing(_)
+            | Self::Topics(_)
+            | Self::SizeLimit(_)
+            | Self::OpenServer(_)
+            | Self::Detour(_)
+            | Self::CompareHeads(_)
+            | Self::Parting(_)
+            | Self::Stranded(_)
+            | Self::ClaimConnection(_) => false,
         }
     }
 
@@ -213,15 +194,17 @@ impl<P: Peer> Frame<P> {
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Hello(_) => "hello",
-            Self::Link(_) => "link",
+            Self::Link(_) | Self::Parting(_) | Self::ClaimConnection(_) => "link",
             Self::Ring(_) => "ring",
             Self::Messaging(_) => "messaging",
             Self::Subgroup(SubgroupMessage::Line(_)) => "line",
-            Self::Subgroup(_) => "subgroup",
-            Self::Path(_) => "path",
-            Self::Directory(DirectoryMessage::Catalogue(_)) => "catalogue",
+            Self::Subgroup(_) | Self::Closing(_) | Self::SizeLimit(_) | Self::Stranded(_) => "subgroup",
+            Self::Path(_) | Self::OpenServer(_) | Self::Detour(_) => "path",
+            Self::Directory(DirectoryMessage::Catalogue(_)) | Self::CompareHeads(_) => "catalogue",
             Self::Directory(_) => "directory",
             Self::Paper(_) => "paper",
+            Self::Connectivity(_) => "connectivity",
+            Self::Topics(_) => "topics",
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Frame, Timer};
 use crate::context::Time;
-use crate::interface::{Command, Refusal, StreamHeader, Token};
+use crate::interface::{Command, Obstacle, Refusal, StreamHeader, StreamLoad, Token};
 
 /// An input of a node.
 #[derive(Clone, Debug)]
@@ -27,8 +27,20 @@ pub enum Input<P> {
         /// When the last bytes arrived, never later than this input.
         at: Time,
     },
-    /// A connection opened to a peer that does not number its links. For all others, send [`Command::BeginLink`].
+    /// A connection opened to a peer that does not number its links. For all others, send [`LinkBegan`](Self::LinkBegan).
     Connected(P),
+    /// A link to a peer has begun (design D46).
+    LinkBegan(P),
+    /// A link has ended, but the peer may be alive. It has given this node up, or a frame was lost.
+    LinkReset(P),
+    /// How a peer is connected. It comes when the first connection opens, and when the answer changes.
+    Route {
+        peer: P,
+        /// Whether one of the connections runs through no circuit relay.
+        is_direct: bool,
+    },
+    /// Whether the transport of a link notices a dead connection by itself, as QUIC does. The node assumes that at first.
+    KeepAlive { peer: P, has_keep_alive: bool },
     /// A connection to or from a peer uses this public transport address, a binary multiaddr.
     Remote { peer: P, address: Vec<u8> },
     /// The last connection to a peer closed. If this node held it and heard from the peer lately, the peer is dead.
@@ -39,8 +51,20 @@ pub enum Input<P> {
     Restarted(P),
     /// This node cannot dial a peer, or the peer lacks our protocol. Frames to it are lost, but it does not count as dead.
     Unreachable(P),
-    /// A limit or an [obstacle](crate::interface::Obstacle) allows no connection to a peer now, so frames to it are lost.
+    /// A limit or an [`Obstacle`] allows no connection to a peer now, so frames to it are lost.
     NoRoom(P),
+    /// What keeps this node from a peer, or that nothing does any more (design D49).
+    Obstacle { peer: P, obstacle: Option<Obstacle> },
+    /// Whether the swarm has room for further peers. The node assumes that at first.
+    Room { has_room: bool },
+    /// How many peers this node may keep at most. A leader sizes its subgroup by that.
+    MaxPeers(Option<usize>),
+    /// The swarm keeps the connection to this peer alive no more, for lack of room. The node tells the peer.
+    ConnectionShed(P),
+    /// The application here uses the connection that this peer has dialled. The node tells the peer.
+    ConnectionShared(P),
+    /// The machine is on another network, so the node measures its line again.
+    NetworkChanged,
     /// This node's own reachable transport addresses.
     Addresses(Vec<Vec<u8>>),
     /// The circuit relays through which others reach this node. It probes them, and disconnects from a dead one.
@@ -74,6 +98,10 @@ pub enum Input<P> {
         token: Token,
         reason: Refusal,
     },
+    /// How much the streams with a peer carry. It is `Heavy` at first, and must be that again for a peer that has gone.
+    StreamLoad { peer: P, load: StreamLoad },
+    /// The [limit for the line](crate::interface::Event::RelayRate) has held a relayed stream back.
+    StreamHeldBack,
     /// The application sent a command.
     Command(Command<P>),
 }

@@ -51,11 +51,9 @@ mod input;
 mod inspection;
 mod known_peers;
 mod line;
-mod link_hello;
 mod link_lifetime;
 mod log;
 mod members;
-mod numbered_timers;
 mod obstacles;
 mod open;
 mod other_rings;
@@ -80,7 +78,6 @@ use rand::Rng;
 
 use super::catalogue::Catalogue;
 use super::client::Client;
-use super::codec::from_bytes;
 use super::config::Config;
 use super::connectivity::Connectivity;
 use super::context::{Contact, Peer, Time};
@@ -101,15 +98,12 @@ use crate::address::OverlayAddr;
 use admission::HeldFrames;
 use anonymity::{Anonymity, HardenedPaths};
 use connections::Connections;
-use frame::{AnyFrame, PrivateFrame};
+use frame::{ClaimConnection, Parting};
 pub use frame::{Frame, Hello};
 pub use input::Input;
 use known_peers::KnownPeers;
-#[doc(hidden)]
-pub use link_hello::LinkHello;
 use link_lifetime::LinkEnd;
 use members::{other_leaders, subgroup_config};
-use numbered_timers::NumberedTimers;
 use obstacles::Obstacles;
 use other_rings::OtherRings;
 pub use output::Output;
@@ -121,8 +115,8 @@ use ranges::Ranges;
 use ring_client::RingClient;
 #[doc(hidden)]
 pub use ring_port::{FingerAsk, Locate, RegenerateAsk, RingRequest};
+use sink::PartEvent;
 pub use sink::Timer;
-use sink::{PartEvent, PrivateTimer};
 use subscription::Subscription;
 use unnumbered_links::UnnumberedLinks;
 use upkeep::Upkeep;
@@ -170,8 +164,7 @@ macro_rules! part {
     (@ $node:ident, $step:ident, $ctx:ident, $body:expr, $($context:ident)::+ { $($keys:tt)* }) => {{
         let random = $step.rng.next_u64();
         let me = $node.me.peer;
-        let (queue, timers) = (&mut $node.queue, &mut $node.private_timers);
-        let mut sink = $crate::node::sink::NodeSink { me, out: &mut *$step.out, queue, timers, random };
+        let mut sink = $crate::node::sink::NodeSink { me, out: &mut *$step.out, queue: &mut $node.queue, random };
         let $ctx = &mut $($context)::+ {
             now: $step.now,
             unix: $step.unix,
@@ -255,7 +248,6 @@ pub struct Node<P: Peer> {
     paper: Paper<P>,
     /// Events of the parts that no other part has received yet.
     queue: VecDeque<PartEvent<P>>,
-    private_timers: NumberedTimers<PrivateTimer<P>>,
 
     // The ring
     subscription: Subscription<P>,
@@ -346,7 +338,6 @@ impl<P: Peer> Node<P> {
             topics: Topics::new(me, secret, config.batch_schedule),
             paper: paper::create_paper(config.path_policy, me),
             queue: VecDeque::new(),
-            private_timers: NumberedTimers::default(),
 
             subscription: Subscription::default(),
             known_peers: KnownPeers::default(),
@@ -382,22 +373,30 @@ impl<P: Peer> Node<P> {
 
     /// Handles one input, and adds the resulting outputs to `out`.
     ///
-    /// `now` must never go back. `unix` is the time in seconds since 1970. The caller also carries [private frames](Frame::read_private):
-    /// it sends those of [`Event::SendFrame`].
+    /// `now` must never go back. `unix` is the time in seconds since 1970.
     pub fn process(&mut self, now: Time, unix: u64, rng: &mut dyn Rng, input: Input<P>, out: &mut Vec<Output<P>>) {
         self.now = now;
         let earlier_outputs = out.len();
         let mut step = Step { now, unix, rng, out };
         let step = &mut step;
         match input {
-            Input::Received { from, frame } => self.on_frame(step, from, AnyFrame::Released(frame)),
-            Input::Expired(timer) => match self.private_timers.take(timer) {
-                Some(private) => self.on_private_timer(step, private),
-                None => self.on_timer(step, timer),
-            },
+            Input::Received { from, frame } => self.on_frame(step, from, *frame),
+            Input::Expired(timer) => self.on_timer(step, timer),
             Input::Late(late) => self.on_late(step, late),
             Input::Heard { from, at } => self.links.record_traffic(at, from),
             Input::Connected(peer) => self.on_unnumbered_connection(step, peer),
+            Input::LinkBegan(peer) => {
+                self.unnumbered_links.set_numbered(peer, true);
+                self.begin_link(step, peer);
+            }
+            Input::LinkReset(peer) => self.end_link(step, peer, LinkEnd::Reset),
+            Input::Route { peer, is_direct } => {
+                part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
+                self.obstacles.review_soon();
+            }
+            Input::KeepAlive { peer, has_keep_alive } => {
+                part!(self, step, keyless | ctx | self.links.record_keep_alive(ctx, peer, has_keep_alive));
+            }
             Input::Remote { peer, address } => {
                 self.paths.record_connection(&address);
                 self.subgroups.record_origin(peer, &address);
@@ -412,6 +411,20 @@ impl<P: Peer> Node<P> {
             }
             Input::Unreachable(peer) => self.end_link(step, peer, LinkEnd::DialFailed(DialFailure::Unreachable)),
             Input::NoRoom(peer) => self.end_link(step, peer, LinkEnd::DialFailed(DialFailure::NoRoom)),
+            Input::Obstacle { peer, obstacle } => self.on_obstacle(step, peer, obstacle),
+            Input::Room { has_room } => {
+                self.obstacles.record_room(has_room);
+                self.refresh_soon(step);
+            }
+            Input::MaxPeers(max_peers) => part!(self, step, |ctx| self.subgroups.set_max_peers(ctx, max_peers)),
+            Input::ConnectionShed(peer) => Self::send(step, Contact::bare(peer), Frame::Parting(Parting {})),
+            Input::ConnectionShared(peer) => {
+                Self::send(step, Contact::bare(peer), Frame::ClaimConnection(ClaimConnection {}));
+            }
+            Input::NetworkChanged => {
+                self.line.forget_speed();
+                self.measure_line(step);
+            }
             Input::Addresses(addresses) => self.on_addresses(step, addresses),
             Input::CircuitRelays(relays) => self.set_circuit_relays(step, relays),
             Input::Multicast { message, from, bytes } => {
@@ -434,6 +447,8 @@ impl<P: Peer> Node<P> {
             Input::StreamRefused { token, reason } => {
                 part!(self, step, over_paths | ctx | self.client.on_stream_refused(ctx, token, reason));
             }
+            Input::StreamLoad { peer, load } => self.record_stream_load(step, peer, load),
+            Input::StreamHeldBack => self.line.record_held_back(),
             Input::Command(command) => self.on_command(step, command),
         }
         self.pass_events(step);
@@ -441,57 +456,14 @@ impl<P: Peer> Node<P> {
         self.end_wait_for_guest_place(step);
         self.pass_events(step);
         self.watch_leaders(step);
-        self.send_circle_messages(step);
-        for (to, message) in self.paths.take_detour_messages() {
-            Self::send_private(step, to, &PrivateFrame::Detour(message));
-        }
         self.unnumbered_links.remember_reported_breaks(step.out.get(earlier_outputs..).unwrap_or_default());
     }
 
-    /// Handles the bytes of a private frame.
-    fn on_frame_bytes(&mut self, step: &mut Step<'_, P>, from: P, bytes: &[u8]) {
-        match from_bytes(bytes) {
-            Ok(frame) => self.on_frame(step, from, AnyFrame::Private(frame)),
-            Err(_) => self.count("unreadable private frames"),
-        }
-    }
-
-    fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: AnyFrame<P>) {
+    fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
         let Some(frame) = self.admit(step, from, frame) else { return };
         if self.admits(from) {
             self.links.record_traffic(step.now, from);
         }
-        match frame {
-            AnyFrame::Released(frame) => self.on_released_frame(step, from, *frame),
-            AnyFrame::Private(PrivateFrame::Connectivity(report)) => {
-                if self.connectivity.record_report(from, &report) {
-                    self.update_routes();
-                }
-            }
-            AnyFrame::Private(PrivateFrame::Closing(message)) => {
-                part!(self, step, |ctx| self.subgroups.on_closing_message(ctx, from, message));
-            }
-            AnyFrame::Private(PrivateFrame::Topics(message)) => {
-                part!(self, step, |ctx| self.topics.on_message(ctx, from, message));
-            }
-            AnyFrame::Private(PrivateFrame::SizeLimit(limit)) => {
-                part!(self, step, |ctx| self.subgroups.on_size_limit(ctx, from, limit));
-            }
-            AnyFrame::Private(PrivateFrame::OpenServer(_)) => self.record_open_server(step, from),
-            AnyFrame::Private(PrivateFrame::Parting(_)) => Self::emit(step, Event::Parting(from)),
-            AnyFrame::Private(PrivateFrame::ClaimConnection(_)) => Self::emit(step, Event::ConnectionClaimed(from)),
-            AnyFrame::Private(PrivateFrame::Stranded(report)) => self.on_stranded(from, &report),
-            AnyFrame::Private(PrivateFrame::CompareHeads(compare)) => {
-                part!(self, step, |ctx| self.catalogue.on_compare_heads(ctx, from, &compare));
-            }
-            AnyFrame::Private(PrivateFrame::Detour(message)) => {
-                part!(self, step, |ctx| self.paths.on_detour_message(ctx, from, message));
-                self.refresh_soon(step);
-            }
-        }
-    }
-
-    fn on_released_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {
         match frame {
             Frame::Hello(_) => {}
             Frame::Link(message) => self.on_link_message(step, from, message),
@@ -509,6 +481,31 @@ impl<P: Peer> Node<P> {
             }
             frame @ (Frame::Path(_) | Frame::Directory(_) | Frame::Paper(_)) => {
                 self.mechanism.on_frame(self, step, from, frame);
+            }
+            Frame::Connectivity(report) => {
+                if self.connectivity.record_report(from, &report) {
+                    self.update_routes();
+                }
+            }
+            Frame::Closing(message) => {
+                part!(self, step, |ctx| self.subgroups.on_closing_message(ctx, from, message));
+            }
+            Frame::Topics(message) => {
+                part!(self, step, |ctx| self.topics.on_message(ctx, from, message));
+            }
+            Frame::SizeLimit(limit) => {
+                part!(self, step, |ctx| self.subgroups.on_size_limit(ctx, from, limit));
+            }
+            Frame::OpenServer(_) => self.record_open_server(step, from),
+            Frame::Parting(_) => Self::emit(step, Event::Parting(from)),
+            Frame::ClaimConnection(_) => Self::emit(step, Event::ConnectionClaimed(from)),
+            Frame::Stranded(report) => self.on_stranded(from, &report),
+            Frame::CompareHeads(compare) => {
+                part!(self, step, |ctx| self.catalogue.on_compare_heads(ctx, from, &compare));
+            }
+            Frame::Detour(message) => {
+                part!(self, step, |ctx| self.paths.on_detour_message(ctx, from, message));
+                self.refresh_soon(step);
             }
         }
     }
@@ -562,17 +559,16 @@ impl<P: Peer> Node<P> {
             Timer::RefreshConnections => self.refresh_connections(step),
             Timer::AnswerLeave => self.answer_leave(step),
             Timer::RetryInterval(interval) => self.retry_interval(step, interval),
+            Timer::Connectivity(timer) => {
+                part!(self, step, keyless | ctx | self.connectivity.on_timer(ctx, timer))
+            }
+            Timer::Topics(timer) => part!(self, step, |ctx| self.topics.on_timer(ctx, timer)),
+            Timer::OpenClient(timer) => self.call_open_client(step, |client, ctx| client.on_timer(ctx, timer)),
         }
     }
 
-    fn on_private_timer(&mut self, step: &mut Step<'_, P>, timer: PrivateTimer<P>) {
-        match timer {
-            PrivateTimer::Connectivity(timer) => {
-                part!(self, step, keyless | ctx | self.connectivity.on_timer(ctx, timer))
-            }
-            PrivateTimer::Topics(timer) => part!(self, step, |ctx| self.topics.on_timer(ctx, timer)),
-            PrivateTimer::OpenClient(timer) => self.call_open_client(step, |client, ctx| client.on_timer(ctx, timer)),
-        }
+    fn send(step: &mut Step<'_, P>, to: Contact<P>, frame: Frame<P>) {
+        step.out.push(Output::Send { to, lane: frame.lane(), frame: Box::new(frame) });
     }
 
     fn emit(step: &mut Step<'_, P>, event: Event<P>) {

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use derive_where::derive_where;
 
-use super::frame::{ClaimConnection, Parting, Stranded};
-use super::{Node, PrivateFrame, Step};
+use super::frame::Stranded;
+use super::{Frame, Node, Step};
 use crate::client::AnonymitySet;
 use crate::context::{Contact, Peer};
 use crate::interface::{Event, Failure, Need, Obstacle};
@@ -34,7 +34,7 @@ pub(super) struct Obstacles<P> {
 }
 
 impl<P: Peer> Obstacles<P> {
-    pub(super) fn record(&mut self, peer: P, obstacle: Option<Obstacle>) {
+    fn record(&mut self, peer: P, obstacle: Option<Obstacle>) {
         match obstacle {
             Some(obstacle) => self.recorded.insert(peer, obstacle),
             None => self.recorded.remove(&peer),
@@ -125,7 +125,7 @@ impl<P: Peer> Node<P> {
         // The report belongs to a link, so it must not cause a dial.
         if report != self.obstacles.reported && self.connectivity.is_connected_directly(leader) {
             self.obstacles.reported = report;
-            Self::send_private(step, Contact::bare(leader), &PrivateFrame::Stranded(Stranded { obstacle: code }));
+            Self::send(step, Contact::bare(leader), Frame::Stranded(Stranded { obstacle: code }));
         }
     }
 
@@ -138,12 +138,12 @@ impl<P: Peer> Node<P> {
         self.obstacles.needs_review = true;
     }
 
-    pub(super) fn announce_parting(step: &mut Step<'_, P>, peer: P) {
-        Self::send_private(step, Contact::bare(peer), &PrivateFrame::Parting(Parting {}));
-    }
-
-    pub(super) fn claim_connection(step: &mut Step<'_, P>, peer: P) {
-        Self::send_private(step, Contact::bare(peer), &PrivateFrame::ClaimConnection(ClaimConnection {}));
+    pub(super) fn on_obstacle(&mut self, step: &mut Step<'_, P>, peer: P, obstacle: Option<Obstacle>) {
+        self.obstacles.record(peer, obstacle);
+        if obstacle == Some(Obstacle::NoRoom) {
+            self.replace_gateway(step, peer, true);
+        }
+        self.refresh_soon(step);
     }
 
     /// Returns the failure of calls, if obstacles leave this node too few relays to hide among.

@@ -5,7 +5,7 @@
 
 use super::frame::OpenServer;
 use super::sink::{NodeSink, OpenClientSink};
-use super::{Node, PrivateFrame, Step};
+use super::{Frame, Node, Step};
 use crate::client::{AnonymitySet, Client};
 use crate::context::Peer;
 use crate::interface::{Announcement, Event, Hit, Purpose, Token};
@@ -22,8 +22,8 @@ impl<P: Peer> Node<P> {
         step: &mut Step<'_, P>,
         act: impl FnOnce(&mut Client<P>, &mut PathUserCtx<'_, P, Client<P>>) -> T,
     ) -> T {
-        let Self { me, keys, paths, queue, private_timers: timers, open_client, .. } = self;
-        let out = &mut OpenClientSink(NodeSink { me: me.peer, out: step.out, queue, timers, random: 0 });
+        let Self { me, keys, paths, queue, open_client, .. } = self;
+        let out = &mut OpenClientSink(NodeSink { me: me.peer, out: step.out, queue, random: 0 });
         act(
             open_client,
             &mut PathUserCtx { now: step.now, unix: step.unix, rng: step.rng, keys: &**keys, me, out, paths },
@@ -46,7 +46,7 @@ impl<P: Peer> Node<P> {
         }
         let members = self.subgroups.memberships().flat_map(|membership| membership.list.members.iter());
         for member in members.map(|member| &member.contact).filter(|it| it.peer != self.me.peer && is_meant(it.peer)) {
-            Self::send_private(step, member.clone(), &PrivateFrame::OpenServer(OpenServer {}));
+            Self::send(step, member.clone(), Frame::OpenServer(OpenServer {}));
         }
     }
 

@@ -3,15 +3,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::numbered_timers::NumberedTimers;
-use super::{Frame, Output, PrivateFrame};
+use super::{Frame, Output};
 use crate::catalogue::{Catalogue, CatalogueEvent, CatalogueTimer};
 use crate::client::{Client, ClientEvent, ClientTimer};
-use crate::codec::to_bytes;
 use crate::connectivity::{Connectivity, ConnectivityEvent, ConnectivityTimer};
 use crate::context::{Contact, Part, Peer, Sink};
 use crate::directory::{Directory, DirectoryEvent, DirectoryMessage, DirectoryTimer};
-use crate::interface::Event;
 use crate::line::{Line, LineEvent, LineTimer};
 use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
@@ -53,13 +50,11 @@ pub enum Timer<P> {
     Catalogue(CatalogueTimer),
     /// A timer of the line.
     Line(LineTimer),
-}
-
-/// A timer that [`Timer`] cannot hold, because that is released.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum PrivateTimer<P> {
+    /// A timer of the checks for direct connections.
     Connectivity(ConnectivityTimer<P>),
+    /// A timer of the client that does not hide.
     OpenClient(ClientTimer),
+    /// A timer of topics.
     Topics(TopicTimer<P>),
 }
 
@@ -87,7 +82,6 @@ pub(super) struct NodeSink<'a, P> {
     pub(super) me: P,
     pub(super) out: &'a mut Vec<Output<P>>,
     pub(super) queue: &'a mut VecDeque<PartEvent<P>>,
-    pub(super) timers: &'a mut NumberedTimers<PrivateTimer<P>>,
     /// Decides how late timers expire, so that neighbours do not act in step.
     pub(super) random: u64,
 }
@@ -105,28 +99,19 @@ impl<P: Peer> NodeSink<'_, P> {
     fn arm_timer(&mut self, after: Duration, timer: Timer<P>) {
         self.out.push(Output::Arm { after, timer });
     }
-
-    fn send_private(&mut self, to: &Contact<P>, frame: PrivateFrame<P>) {
-        self.out.push(Output::Event(Event::SendFrame { to: to.clone(), lane: frame.lane(), frame: to_bytes(&frame) }));
-    }
-
-    fn arm_private(&mut self, after: Duration, timer: PrivateTimer<P>) {
-        let timer = self.timers.insert(timer);
-        self.arm_timer(after, timer);
-    }
 }
 
 macro_rules! sinks {
-    ($send:ident($frames:ty), $arm:ident($timers:ident); $($part:ident: $name:ident, $frame:expr, $jitter_steps:expr;)*) => {$(
+    ($($part:ident: $name:ident, $frame:expr, $jitter_steps:expr;)*) => {$(
         impl<P: Peer> Sink<P, $part<P>> for NodeSink<'_, P> {
             fn send(&mut self, to: &Contact<P>, message: <$part<P> as Part<P>>::Message) {
-                let frame: fn(<$part<P> as Part<P>>::Message) -> $frames = $frame;
-                self.$send(to, frame(message));
+                let frame: fn(<$part<P> as Part<P>>::Message) -> Frame<P> = $frame;
+                self.send_frame(to, frame(message));
             }
             fn arm(&mut self, after: Duration, timer: <$part<P> as Part<P>>::Timer) {
                 let steps = self.random.checked_rem($jitter_steps).unwrap_or(0) as u32;
                 let jitter = after / 64 * steps;
-                self.$arm(after + jitter, $timers::$name(timer));
+                self.arm_timer(after + jitter, Timer::$name(timer));
             }
             fn emit(&mut self, event: <$part<P> as Part<P>>::Event) {
                 self.queue.push_back(PartEvent::$name(event));
@@ -141,7 +126,6 @@ const JITTER_STEPS: u64 = 9;
 const NO_JITTER: u64 = 0;
 
 sinks! {
-    send_frame(Frame<P>), arm_timer(Timer);
     Ring: Ring, Frame::Ring, JITTER_STEPS;
     Links: Link, Frame::Link, JITTER_STEPS;
     Messaging: Messaging, Frame::Messaging, NO_JITTER;
@@ -152,13 +136,8 @@ sinks! {
     Catalogue: Catalogue, |message| Frame::Directory(DirectoryMessage::Catalogue(message)), JITTER_STEPS;
     Line: Line, |message| Frame::Subgroup(SubgroupMessage::Line(message)), NO_JITTER;
     Paper: Paper, Frame::Paper, JITTER_STEPS;
-}
-
-// New parts go here.
-sinks! {
-    send_private(PrivateFrame<P>), arm_private(PrivateTimer);
-    Connectivity: Connectivity, PrivateFrame::Connectivity, JITTER_STEPS;
-    Topics: Topics, PrivateFrame::Topics, NO_JITTER;
+    Connectivity: Connectivity, Frame::Connectivity, JITTER_STEPS;
+    Topics: Topics, Frame::Topics, NO_JITTER;
 }
 
 /// The sink of the open client. Its timers must not wake the other client, or the leader could match their requests by time.
@@ -170,7 +149,7 @@ impl<P: Peer> Sink<P, Client<P>> for OpenClientSink<'_, P> {
     }
 
     fn arm(&mut self, after: Duration, timer: ClientTimer) {
-        self.0.arm_private(after, PrivateTimer::OpenClient(timer));
+        self.0.arm_timer(after, Timer::OpenClient(timer));
     }
 
     fn emit(&mut self, event: ClientEvent) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use derive_where::derive_where;
 
-use super::{PathCtx, Paths};
+use super::{PathCtx, PathEvent, Paths};
 use crate::codec::{choice, record};
 use crate::context::{Contact, Peer, Time};
 use crate::interface::StreamHeader;
@@ -32,22 +32,22 @@ const MAX_CARRIED_PER_MEMBER: usize = 16;
 
 record! {
     /// Asks a fellow member to pass the streams with this id on to a last relay.
-    pub(crate) struct OpenDetour<P> { 1 => id: u64, 2 => next: Contact<P> }
+    pub struct OpenDetour<P> { 1 => id: u64, 2 => next: Contact<P> }
 }
 
 record! {
     /// The member passes these streams on from now on.
-    pub(crate) struct DetourOpened { 1 => id: u64 }
+    pub struct DetourOpened { 1 => id: u64 }
 }
 
 record! {
     /// The member refuses the detour, or has lost that last relay too.
-    pub(crate) struct DetourClosed { 1 => id: u64 }
+    pub struct DetourClosed { 1 => id: u64 }
 }
 
 choice! {
     /// The messages of detours.
-    pub(crate) enum DetourMessage<P> {
+    pub enum DetourMessage<P> {
         0 => Open(OpenDetour<P>),
         1 => Opened(DetourOpened),
         2 => Closed(DetourClosed),
@@ -98,8 +98,6 @@ pub(super) struct Detours<P> {
     crossings: BTreeMap<P, Crossing<P>>,
     /// By the member that has asked, and its id.
     carried: BTreeMap<(P, u64), CarriedDetour<P>>,
-    /// The node sends these after each input.
-    outbox: Vec<(Contact<P>, DetourMessage<P>)>,
 }
 
 impl<P: Peer> Detours<P> {
@@ -133,11 +131,11 @@ impl<P: Peer> Detours<P> {
     }
 }
 
-impl<P: Peer> Paths<P> {
-    pub(crate) fn take_detour_messages(&mut self) -> Vec<(Contact<P>, DetourMessage<P>)> {
-        std::mem::take(&mut self.detours.outbox)
-    }
+fn send<P: Peer>(ctx: &mut PathCtx<'_, P>, to: Contact<P>, message: DetourMessage<P>) {
+    ctx.out.emit(PathEvent::SendDetour { to, message });
+}
 
+impl<P: Peer> Paths<P> {
     /// Returns the next hop and header of a stream. One that crosses to another last relay takes the detour, if there is one.
     pub(super) fn apply_detour(
         &mut self,
@@ -174,7 +172,7 @@ impl<P: Peer> Paths<P> {
         };
         let id = ctx.rng.next_u64();
         crossing.asked.push(via.peer);
-        self.detours.outbox.push((via.clone(), DetourMessage::Open(OpenDetour { id, next: crossing.next.clone() })));
+        send(ctx, via.clone(), DetourMessage::Open(OpenDetour { id, next: crossing.next.clone() }));
         crossing.detour = Some(Detour { via, id, until: None });
     }
 
@@ -200,10 +198,10 @@ impl<P: Peer> Paths<P> {
 
     /// Ends the detours that use the link to a peer.
     pub(super) fn end_detours_over(&mut self, ctx: &mut PathCtx<'_, P>, peer: P) {
-        let Detours { crossings, carried, outbox } = &mut self.detours;
+        let Detours { crossings, carried } = &mut self.detours;
         carried.retain(|(member, id), detour| {
             if detour.next.peer == peer {
-                outbox.push((Contact::bare(*member), DetourMessage::Closed(DetourClosed { id: *id })));
+                send(ctx, Contact::bare(*member), DetourMessage::Closed(DetourClosed { id: *id }));
             }
             *member != peer && detour.next.peer != peer
         });
@@ -248,12 +246,12 @@ impl<P: Peer> Paths<P> {
             && self.detours.has_room_for(from)
             && self.open_rates.take(ctx.now, self.people.party(from), 1);
         if !is_accepted {
-            return self.detours.outbox.push((Contact::bare(from), DetourMessage::Closed(DetourClosed { id })));
+            return send(ctx, Contact::bare(from), DetourMessage::Closed(DetourClosed { id }));
         }
         // A member has signed its addresses on the list.
         let next = self.find_member(next.peer).cloned().unwrap_or(next);
         self.detours.carried.insert((from, id), CarriedDetour { next, until: ctx.now + DETOUR_LASTS + LINGER });
-        self.detours.outbox.push((Contact::bare(from), DetourMessage::Opened(DetourOpened { id })));
+        send(ctx, Contact::bare(from), DetourMessage::Opened(DetourOpened { id }));
         self.schedule_expiry(ctx);
     }
 

@@ -169,6 +169,8 @@ pub enum PathEvent<P> {
         /// The request to it.
         header: StreamHeader,
     },
+    /// Send a message about a detour, in a frame of its own kind.
+    SendDetour { to: Contact<P>, message: DetourMessage<P> },
     /// Forward a stream.
     ForwardStream {
         stream: u64,

@@ -511,18 +511,25 @@ fn cross(last_relay: &mut Paths<u32>, second: u64) -> (u32, Option<u64>) {
     (next.peer, header.link)
 }
 
-fn take_detour_request(last_relay: &mut Paths<u32>) -> (u32, u64) {
-    let messages = last_relay.take_detour_messages();
-    let [(via, DetourMessage::Open(open))] = &messages[..] else { panic!("{messages:?}") };
-    (via.peer, open.id)
+fn list_detour_messages(done: Out) -> Vec<(u32, DetourMessage<u32>)> {
+    let messages = done.events.into_iter().filter_map(|event| match event {
+        PathEvent::SendDetour { to, message } => Some((to.peer, message)),
+        _ => None,
+    });
+    messages.collect()
+}
+
+fn find_detour_request(messages: &[(u32, DetourMessage<u32>)]) -> (u32, u64) {
+    let [(via, DetourMessage::Open(open))] = messages else { panic!("{messages:?}") };
+    (*via, open.id)
 }
 
 #[test]
 fn streams_take_a_detour_only_while_the_other_last_relay_is_out_of_reach() {
     let mut last_relay = create_member(1);
     assert_eq!(cross(&mut last_relay, 1), (2, None));
-    at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_peer_dead(ctx, 2));
-    let (via, id) = take_detour_request(&mut last_relay);
+    let done = at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_peer_dead(ctx, 2));
+    let (via, id) = find_detour_request(&list_detour_messages(done));
     let opened = DetourMessage::Opened(DetourOpened { id });
     at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_detour_message(ctx, 0, opened.clone()));
     assert_eq!(cross(&mut last_relay, 2), (2, None), "only the member that was asked can answer");
@@ -536,26 +543,29 @@ fn streams_take_a_detour_only_while_the_other_last_relay_is_out_of_reach() {
 fn a_last_relay_asks_each_member_once_for_a_detour_and_the_leader_last() {
     let mut last_relay = create_member(1);
     cross(&mut last_relay, 1);
-    at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_peer_dead(ctx, 2));
+    let mut sent = list_detour_messages(at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_peer_dead(ctx, 2)));
     let asked = [(); 3].map(|()| {
-        let (via, id) = take_detour_request(&mut last_relay);
+        let (via, id) = find_detour_request(&sent);
         let closed = DetourMessage::Closed(DetourClosed { id });
-        at(&mut last_relay, 2, |last_relay, ctx| last_relay.on_detour_message(ctx, via, closed));
+        sent = list_detour_messages(at(&mut last_relay, 2, |last_relay, ctx| {
+            last_relay.on_detour_message(ctx, via, closed)
+        }));
         via
     });
     assert!(matches!(asked, [3, 4, 0] | [4, 3, 0]), "{asked:?}");
-    assert!(last_relay.take_detour_messages().is_empty());
+    assert!(sent.is_empty());
 }
 
 #[test]
 fn a_member_carries_few_detours_and_none_for_strangers() {
     let mut member = create_member(3);
     let mut count_accepted = |from: u32, next: u32| {
+        let mut answers = Vec::new();
         for id in 0..100 {
             let open = DetourMessage::Open(OpenDetour { id, next: Contact::bare(next) });
-            at(&mut member, 1, |member, ctx| member.on_detour_message(ctx, from, open));
+            let done = at(&mut member, 1, |member, ctx| member.on_detour_message(ctx, from, open));
+            answers.extend(list_detour_messages(done));
         }
-        let answers = member.take_detour_messages();
         assert_eq!(answers.len(), 100);
         answers.iter().filter(|(_, answer)| matches!(answer, DetourMessage::Opened(_))).count()
     };

@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::closings::send_closings;
 use super::message::{AskPasses, CompareRemovals, MAX_PASSES_AT_ONCE, Passes, Removals, SubgroupMessage};
 use super::poll::Polls;
 use super::{SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
-use crate::circle::{Circle, CircleStatus, ClosingMessage, CodeKey, Pass, People, Refused, Removal, Roster};
+use crate::circle::{Circle, CircleStatus, CodeKey, Pass, People, Refused, Removal, Roster};
 use crate::codec::{Blob, List};
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
@@ -49,14 +50,10 @@ pub(super) struct Admission<P> {
     asks_for_friends: u8,
     pub(super) checks: Rates<crate::circle::Party<P>>,
     pub(super) answers: Rates<crate::circle::Party<P>>,
-    /// Messages about closings that `Node` has not sent yet.
-    pub(super) outbox: Vec<(Contact<P>, ClosingMessage)>,
     /// Peers whose passes were refused because of a closed code.
     pub(super) latecomers: BTreeSet<P>,
     /// Whether a latecomer has shown its pass since `Node` last asked.
     pub(super) has_met_latecomer: bool,
-    /// Peers that `Node` has yet to tell the founder's limit. It empties this after each input.
-    pub(super) size_limit_recipients: Vec<Contact<P>>,
     /// The leader that has had no room for this peer.
     pub(super) turned_away_by: Option<P>,
     /// The hash of the memory that the application has.
@@ -74,10 +71,8 @@ impl<P: Peer> Subgroups<P> {
             asks_for_friends: ASKED_FOR_FRIENDS,
             checks: Rates::new(CHECKS_PER_PERSON),
             answers: Rates::new(ANSWERS_PER_PERSON),
-            outbox: Vec::new(),
             latecomers: BTreeSet::new(),
             has_met_latecomer: false,
-            size_limit_recipients: Vec::new(),
             turned_away_by: None,
             saved: blake3::hash(&circle.memory),
         });
@@ -124,8 +119,8 @@ impl<P: Peer> Subgroups<P> {
                 let compare = CompareRemovals { digest, answer: false };
                 ctx.out.send(&Contact::bare(from), SubgroupMessage::CompareRemovals(compare));
             }
-            circle.compare_closings(from);
-            circle.size_limit_recipients.push(Contact::bare(from));
+            circle.compare_closings(ctx, from);
+            circle.send_size_limit(ctx, Contact::bare(from));
         }
         if self.home().is_some_and(|home| home.list.member(from).is_none()) {
             self.ask_for_vote(ctx, from);
@@ -244,7 +239,7 @@ impl<P: Peer> Subgroups<P> {
                     circle.record_latecomer(peer);
                     circle.has_met_latecomer |= peer == from;
                     if peer == from && circle.answers.take(ctx.now, circle.roster.people().party(from), 1) {
-                        circle.send_closings(&Contact::bare(from), &records);
+                        send_closings(ctx, &Contact::bare(from), &records);
                     }
                 }
                 Err(Refused::Invalid) => break,

@@ -1,6 +1,4 @@
 //! Spreads the closings of a circle's codes, as `admission` spreads removals.
-//!
-//! The released messages of this part cannot hold them. So they wait in an outbox, and `Node` sends them as private frames.
 
 use super::admission::Admission;
 use super::{SubgroupCtx, SubgroupEvent, Subgroups};
@@ -8,10 +6,18 @@ use crate::circle::{Closing, ClosingList, ClosingMessage, ClosingRecord, Compare
 use crate::codec::List;
 use crate::context::{Contact, Peer};
 
-/// Most messages in the outbox. `Node` empties it after each input. Further ones are dropped, and the next comparison makes up for them.
-const MAX_OUTBOX: usize = 1_024;
 /// Most latecomers that a node remembers. One makes way for the next, and is refused again when it shows its pass.
 const MAX_LATECOMERS: usize = 256;
+
+fn send<P: Peer>(ctx: &mut SubgroupCtx<'_, P>, to: &Contact<P>, message: ClosingMessage) {
+    ctx.out.emit(SubgroupEvent::SendClosing { to: to.clone(), message });
+}
+
+pub(super) fn send_closings<P: Peer>(ctx: &mut SubgroupCtx<'_, P>, to: &Contact<P>, records: &[ClosingRecord]) {
+    for records in records.chunks(MAX_CLOSINGS_AT_ONCE) {
+        send(ctx, to, ClosingMessage::Closings(ClosingList { closings: List::chop(records.to_vec()) }));
+    }
+}
 
 impl<P: Peer> Admission<P> {
     pub(super) fn record_latecomer(&mut self, peer: P) {
@@ -21,31 +27,15 @@ impl<P: Peer> Admission<P> {
         self.latecomers.insert(peer);
     }
 
-    fn post(&mut self, to: &Contact<P>, message: ClosingMessage) {
-        if self.outbox.len() < MAX_OUTBOX {
-            self.outbox.push((to.clone(), message));
-        }
-    }
-
-    pub(super) fn send_closings(&mut self, to: &Contact<P>, records: &[ClosingRecord]) {
-        for records in records.chunks(MAX_CLOSINGS_AT_ONCE) {
-            self.post(to, ClosingMessage::Closings(ClosingList { closings: List::chop(records.to_vec()) }));
-        }
-    }
-
     /// Asks a member for its closings, if this node has any. Otherwise, the member asks.
-    pub(super) fn compare_closings(&mut self, with: P) {
+    pub(super) fn compare_closings(&self, ctx: &mut SubgroupCtx<'_, P>, with: P) {
         if let digest @ Some(_) = self.roster.digest_closings() {
-            self.post(&Contact::bare(with), ClosingMessage::Compare(CompareClosings { digest, answer: false }));
+            send(ctx, &Contact::bare(with), ClosingMessage::Compare(CompareClosings { digest, answer: false }));
         }
     }
 }
 
 impl<P: Peer> Subgroups<P> {
-    pub(crate) fn take_closing_messages(&mut self) -> Vec<(Contact<P>, ClosingMessage)> {
-        self.circle.as_mut().map(|circle| std::mem::take(&mut circle.outbox)).unwrap_or_default()
-    }
-
     /// Returns whether this peer has heard that its code was closed before it came.
     pub(crate) fn is_latecomer(&self) -> bool {
         self.circle.as_ref().is_some_and(|circle| circle.roster.is_latecomer())
@@ -74,9 +64,9 @@ impl<P: Peer> Subgroups<P> {
             ClosingMessage::Compare(compare) => {
                 let digest = circle.roster.digest_closings();
                 if digest != compare.digest && circle.answers.take(ctx.now, party, 1) {
-                    circle.send_closings(&to, &circle.roster.closings().cloned().collect::<Vec<_>>());
+                    send_closings(ctx, &to, &circle.roster.closings().cloned().collect::<Vec<_>>());
                     if !compare.answer {
-                        circle.post(&to, ClosingMessage::Compare(CompareClosings { digest, answer: true }));
+                        send(ctx, &to, ClosingMessage::Compare(CompareClosings { digest, answer: true }));
                     }
                 }
             }
@@ -95,7 +85,7 @@ impl<P: Peer> Subgroups<P> {
             return;
         }
         self.apply_closings(ctx);
-        self.spread_closings(from, &records);
+        self.spread_closings(ctx, from, &records);
         self.save_circle(ctx);
         ctx.out.emit(SubgroupEvent::Changed { guest: false, leader: false });
     }
@@ -106,12 +96,12 @@ impl<P: Peer> Subgroups<P> {
         let (vouched, latecomers) = circle.roster.apply_closings(ctx.keys);
         latecomers.into_iter().for_each(|peer| ctx.out.emit(SubgroupEvent::Expel(peer)));
         // They go out before the closing that has caused them. So nobody is expelled in between.
-        self.spread_closings(self.me, &vouched);
+        self.spread_closings(ctx, self.me, &vouched);
     }
 
-    fn spread_closings(&mut self, from: P, records: &[ClosingRecord]) {
+    fn spread_closings(&self, ctx: &mut SubgroupCtx<'_, P>, from: P, records: &[ClosingRecord]) {
         for other in self.list_to_tell(from) {
-            self.circle.iter_mut().for_each(|circle| circle.send_closings(&other, records));
+            send_closings(ctx, &other, records);
         }
     }
 }

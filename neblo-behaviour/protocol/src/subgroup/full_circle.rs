@@ -1,10 +1,20 @@
 //! A full circle: a peer notices that it is turned away, and members spread the founder's larger limit.
 
+use super::admission::Admission;
 use super::{SubgroupCtx, SubgroupEvent, Subgroups};
 use crate::circle::SizeLimit;
 use crate::config::USUAL_SUBGROUP_SIZE;
 use crate::context::{Contact, Peer};
 use crate::seal::Keys;
+
+impl<P: Peer> Admission<P> {
+    /// Tells a member the founder's limit, if there is one.
+    pub(super) fn send_size_limit(&self, ctx: &mut SubgroupCtx<'_, P>, to: Contact<P>) {
+        if let Some(limit) = self.roster.size_limit() {
+            ctx.out.emit(SubgroupEvent::SendSizeLimit { to, limit: Box::new(limit.clone()) });
+        }
+    }
+}
 
 impl<P: Peer> Subgroups<P> {
     /// Returns the number of members at which this peer's subgroup is full.
@@ -34,13 +44,6 @@ impl<P: Peer> Subgroups<P> {
         self.config.full = circle.roster.size_limit().map_or(0, |limit| limit.members.into()).max(self.config.full);
     }
 
-    /// Takes the limit, with the peers that `Node` must send it to.
-    pub(crate) fn take_size_limit_messages(&mut self) -> Vec<(Contact<P>, SizeLimit)> {
-        let Some(circle) = &mut self.circle else { return Vec::new() };
-        let recipients = std::mem::take(&mut circle.size_limit_recipients).into_iter();
-        recipients.filter_map(|to| Some((to, circle.roster.size_limit()?.clone()))).collect()
-    }
-
     pub(crate) fn on_size_limit(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, limit: SizeLimit) {
         let (others, members) = (self.list_to_tell(from), usize::from(limit.members));
         let Some(circle) = &mut self.circle else { return };
@@ -49,7 +52,9 @@ impl<P: Peer> Subgroups<P> {
         {
             return;
         }
-        circle.size_limit_recipients = others;
+        for other in others {
+            circle.send_size_limit(ctx, other);
+        }
         self.config.full = self.config.full.max(members);
         self.save_circle(ctx);
         if self.is_turned_away() {

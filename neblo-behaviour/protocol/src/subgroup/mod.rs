@@ -63,6 +63,7 @@ use super::interface::Recipients;
 use super::seal::KeyCtx;
 use super::timers::TimerTable;
 use crate::address::OverlayAddr;
+use crate::circle::{ClosingMessage, SizeLimit};
 
 /// Timers of subgroups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -143,6 +144,10 @@ pub enum SubgroupEvent<P> {
     Admitted(P),
     /// A peer has shown no pass, or has been removed from the circle.
     Expel(P),
+    /// Send a message about closed codes, in a frame of its own kind.
+    SendClosing { to: Contact<P>, message: ClosingMessage },
+    /// Send the founder's limit, in a frame of its own kind.
+    SendSizeLimit { to: Contact<P>, limit: Box<SizeLimit> },
     /// The circle's friends or removals have changed.
     CircleMemory(Vec<u8>),
     /// The search of [`Subgroups::seek_leader`] has found a leader.

@@ -20,7 +20,7 @@ pub(super) type Key = [u8; 17];
 
 record! {
     /// An entry with its place in the order of a topic.
-    pub(crate) struct Stamped {
+    pub struct Stamped {
         1 => entry: Entry,
         /// Milliseconds since 1970 at which the leader got it, or the time of its batch.
         2 => order: u64,
@@ -35,7 +35,7 @@ impl Stamped {
 
 record! {
     /// A member that holds posts for batches.
-    pub(crate) struct Holder {
+    pub struct Holder {
         1 => peer: Blob<64>,
         2 => period: u32,
         3 => offset: u32,
@@ -46,7 +46,7 @@ record! {
 
 record! {
     /// Tells a partner the state of the sender's log.
-    pub(crate) struct Summary {
+    pub struct Summary {
         /// A random number for this run of the sender. Positions start again in each run.
         1 => run: u64,
         /// The position of its latest entry.
@@ -63,37 +63,37 @@ record! {
 
 record! {
     /// Asks for the keys behind a position of the receiver's log.
-    pub(crate) struct AskKeys { 1 => request: u64, 2 => after: u64 }
+    pub struct AskKeys { 1 => request: u64, 2 => after: u64 }
 }
 
 record! {
     /// The keys up to the position `last`.
-    pub(crate) struct KeyList { 1 => request: u64, 2 => last: u64, 3 => keys: List<Key, MAX_LISTED> }
+    pub struct KeyList { 1 => request: u64, 2 => last: u64, 3 => keys: List<Key, MAX_LISTED> }
 }
 
 record! {
     /// Asks for entries.
-    pub(crate) struct AskEntries { 1 => request: u64, 2 => ids: List<Id, MAX_ASKED> }
+    pub struct AskEntries { 1 => request: u64, 2 => ids: List<Id, MAX_ASKED> }
 }
 
 record! {
     /// The entries that the sender has among the first `served` ids.
-    pub(crate) struct Entries { 1 => request: u64, 2 => served: u16, 3 => entries: List<Stamped, MAX_ASKED> }
+    pub struct Entries { 1 => request: u64, 2 => served: u16, 3 => entries: List<Stamped, MAX_ASKED> }
 }
 
 record! {
     /// A leader passes a handover on to its recipient.
-    pub(crate) struct Forward { 1 => request: u64, 2 => sealed: SealedHandover }
+    pub struct Forward { 1 => request: u64, 2 => sealed: SealedHandover }
 }
 
 record! {
     /// The recipient's receipt, which the leader sends down the path.
-    pub(crate) struct Forwarded { 1 => request: u64, 2 => sealed: Blob<RECEIPT_SIZE> }
+    pub struct Forwarded { 1 => request: u64, 2 => sealed: Blob<RECEIPT_SIZE> }
 }
 
 choice! {
     /// The messages of topics.
-    pub(crate) enum TopicMessage {
+    pub enum TopicMessage {
         0 => Summary(Summary),
         1 => AskKeys(AskKeys),
         2 => KeyList(KeyList),

@@ -55,8 +55,8 @@ const MAX_DRIFT: u64 = 30;
 const SUSPENDED_AFTER: Duration = Duration::from_secs(600);
 
 /// Timers of topics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TopicTimer<P> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum TopicTimer<P> {
     Tick,
     /// Send the leader a summary that asks for one.
     Greet,

@@ -47,8 +47,8 @@ pub(super) fn kind(frame: &Frame<u32>) -> usize {
         Frame::Path(PathMessage::Expect(_) | PathMessage::Expecting(_) | PathMessage::Bind(_)) => 7,
         Frame::Paper(message) if UPKEEP.contains(&paper_kind(message)) => 8,
         Frame::Paper(_) => 9,
-        Frame::Directory(_) => 10,
-        Frame::Hello(_) => 12,
+        Frame::Directory(_) | Frame::CompareHeads(_) => 10,
+        _ => 12,
     }
 }
 

@@ -270,7 +270,7 @@ impl Behaviour {
             NodeEvent::SavePosts { number, records } => return self.shared.unsaved_posts.lock().add(number, records),
             NodeEvent::RelayRate(rate) => {
                 if self.shared.limiter.take_held_back() {
-                    self.push_command(Command::RecordHeldBack);
+                    self.inputs.push_back(Input::StreamHeldBack);
                 }
                 return self.shared.limiter.set_line_rate(rate);
             }

@@ -15,9 +15,9 @@ use super::guest::shorten_peer_id;
 use super::link_lifetime::LinkEnd;
 use super::peer::{Connection, PeerKind, PeerState, Probe, Standing};
 use crate::protocol::context::Contact;
-use crate::protocol::interface::{Command, Lane, Obstacle};
+use crate::protocol::interface::{Lane, Obstacle};
 use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Hello, Input, LinkHello};
+use crate::protocol::node::{Frame, Hello, Input};
 use crate::swarm::connection::lane_queues::{LaneQueues, QueuedFrame, URGENT};
 use crate::swarm::connection::{Job, Mailbox};
 
@@ -187,7 +187,7 @@ impl Behaviour {
     }
 
     /// Reads the peer's clock from the first Hello on a connection. The time in a later Hello may be stale.
-    pub(super) fn record_clock(&mut self, peer: PeerId, id: ConnectionId, hello: &LinkHello) {
+    pub(super) fn record_clock(&mut self, peer: PeerId, id: ConnectionId, hello: &Hello) {
         let connection = self.peers.get(&peer).and_then(|state| state.connections.get(&id));
         if let Some(clock) = hello.clock
             && connection.is_some_and(|connection| connection.incarnation.is_none())
@@ -264,7 +264,7 @@ impl Behaviour {
         hello.clock = Some(self.shared.clock.unix_seconds());
         hello.receiver = Some(shorten_peer_id(peer));
         if state.connections.get(&id).is_some_and(|connection| self.guest.circuits.warns_of(connection)) {
-            hello.features |= LinkHello::LIMITED_CIRCUIT;
+            hello.features |= Hello::LIMITED_CIRCUIT;
         }
         if state.is_circuit(id) {
             hello.addresses = Contact::new(self.me, self.addresses.direct()).addresses;
@@ -272,7 +272,7 @@ impl Behaviour {
         if self.duplicate_ids.has_twin(self.timers.now(), &peer) {
             hello.features |= Hello::TWIN;
         }
-        Some(hello.to_frame().into())
+        Some(Frame::<PeerId>::Hello(hello).to_bytes().into())
     }
 
     /// Tells the node how a link is connected, if that has changed.
@@ -282,10 +282,10 @@ impl Behaviour {
         let has_keep_alive = current.has_keep_alive;
         let is_direct = state.list(Standing::Usable).any(|(_, connection)| !connection.is_circuit);
         if state.link.was_direct.replace(is_direct) != Some(is_direct) {
-            self.inputs.push_back(Input::Command(Command::RecordConnection { peer, is_direct }));
+            self.inputs.push_back(Input::Route { peer, is_direct });
         }
         if std::mem::replace(&mut state.link.had_keep_alive, has_keep_alive) != has_keep_alive {
-            self.inputs.push_back(Input::Command(Command::RecordKeepAlive { peer, has_keep_alive }));
+            self.inputs.push_back(Input::KeepAlive { peer, has_keep_alive });
         }
     }
 

@@ -13,7 +13,7 @@ use super::link_lifetime::LinkEnd;
 use super::peer::{Dial, Fallback, PeerKind, Standing};
 use crate::protocol::context::{Contact, Time};
 use crate::protocol::interface::Obstacle;
-use crate::protocol::node::{Input, LinkHello};
+use crate::protocol::node::{Hello, Input};
 use crate::swarm::address::is_circuit;
 use crate::swarm::counters::count;
 
@@ -223,7 +223,7 @@ impl Behaviour {
     }
 
     /// Dials a peer that reached us through a relay, at the addresses in its Hello. Streams then bypass the relay.
-    pub(super) fn dial_back(&mut self, peer: PeerId, connection: ConnectionId, hello: &LinkHello) {
+    pub(super) fn dial_back(&mut self, peer: PeerId, connection: ConnectionId, hello: &Hello) {
         if !self.peers.get(&peer).is_some_and(|state| state.is_circuit(connection)) {
             return;
         }

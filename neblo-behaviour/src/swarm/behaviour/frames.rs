@@ -5,40 +5,20 @@ use libp2p_swarm::ConnectionId;
 
 use super::Behaviour;
 use super::link_lifetime::LinkEnd;
-use crate::protocol::codec::Pieces;
 use crate::protocol::context::Contact;
-use crate::protocol::interface::{Command, Lane, MAX_FRAME};
+use crate::protocol::interface::{Lane, MAX_FRAME};
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Input};
 use crate::swarm::connection::lane_queues::{APP, DIALLING, QueuedFrame, URGENT};
-use crate::swarm::connection::{AnyFrame, ReaderId};
+use crate::swarm::connection::{InboundFrame, ReaderId};
 use crate::swarm::counters::count;
-
-/// A frame of the node.
-pub(super) struct OutboundFrame {
-    queued: QueuedFrame,
-    /// Its name in the counters.
-    kind: &'static str,
-    /// Whether a full lane may drop it without ending the link.
-    is_best_effort: bool,
-}
-
-impl OutboundFrame {
-    pub(super) fn released(frame: &Frame<PeerId>) -> Self {
-        let queued = QueuedFrame { bytes: frame.to_pieces(), is_counted: !matches!(frame, Frame::Link(_)) };
-        Self { queued, kind: frame.kind(), is_best_effort: frame.is_best_effort() }
-    }
-
-    pub(super) fn private(bytes: Vec<u8>) -> Self {
-        let queued = QueuedFrame { bytes: Pieces::from(bytes), is_counted: true };
-        Self { queued, kind: "private", is_best_effort: false }
-    }
-}
 
 impl Behaviour {
     /// Sends a frame and dials the peer first if necessary.
-    pub(super) fn send(&mut self, to: &Contact<PeerId>, lane: Lane, frame: OutboundFrame) {
-        let OutboundFrame { queued, kind, is_best_effort } = frame;
+    pub(super) fn send(&mut self, to: &Contact<PeerId>, lane: Lane, frame: &Frame<PeerId>) {
+        let queued = QueuedFrame { bytes: frame.to_pieces(), is_counted: !matches!(frame, Frame::Link(_)) };
+        let kind = frame.kind();
+        let is_best_effort = frame.is_best_effort();
         if queued.bytes.len() > MAX_FRAME {
             count(&self.shared.counters.frames_dropped);
             tracing::error!(bytes = queued.bytes.len(), "a frame of ours is too long");
@@ -68,25 +48,23 @@ impl Behaviour {
     }
 
     /// Passes a batch of frames to the node, as far as they belong to the present link.
-    pub(super) fn on_frames(&mut self, peer: PeerId, connection: ConnectionId, frames: Vec<(ReaderId, AnyFrame)>) {
-        for (reader, frame) in frames {
-            let input = match frame {
-                AnyFrame::Hello(hello) => {
-                    self.on_hello(peer, connection, reader, &hello);
+    pub(super) fn on_frames(&mut self, peer: PeerId, connection: ConnectionId, frames: Vec<InboundFrame>) {
+        for InboundFrame { reader, frame } in frames {
+            let probe = match frame.as_deref() {
+                Some(Frame::Hello(hello)) => {
+                    self.on_hello(peer, connection, reader, hello);
                     continue;
                 }
-                AnyFrame::Released(frame) => Some(Input::Received { from: peer, frame }),
-                AnyFrame::Private(frame) => Some(Input::Command(Command::ReceiveFrame { from: peer, frame })),
-                AnyFrame::Unknown => None,
+                Some(Frame::Link(message)) => Some(message),
+                _ => None,
             };
-            let probe = input.as_ref().and_then(find_probe);
             if !self.count_frame(peer, connection, reader, probe.is_none()) {
                 continue;
             }
             if let Some(LinkMessage { nonce, answer: true, .. }) = probe {
                 self.on_probe_answered(peer, *nonce);
             }
-            self.inputs.extend(input);
+            self.inputs.extend(frame.map(|frame| Input::Received { from: peer, frame }));
         }
         self.check_missing_frames(peer);
     }
@@ -112,14 +90,5 @@ impl Behaviour {
             tracing::debug!("a frame was lost with a connection");
             self.end_link(peer, LinkEnd::Reset);
         }
-    }
-}
-
-/// Returns the probe or answer that this input brings.
-fn find_probe(input: &Input<PeerId>) -> Option<&LinkMessage> {
-    let Input::Received { frame, .. } = input else { return None };
-    match &**frame {
-        Frame::Link(message) => Some(message),
-        _ => None,
     }
 }

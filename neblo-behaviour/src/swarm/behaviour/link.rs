@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::protocol::context::Time;
-use crate::protocol::node::LinkHello;
+use crate::protocol::node::Hello;
 use crate::swarm::connection::lane_queues::LaneQueues;
 
 /// How long a link waits for a missing frame that may be on another connection. Each one that arrives starts the time again.
@@ -101,7 +101,7 @@ impl Link {
     }
 
     /// Writes the link's numbers into a `Hello`.
-    pub(super) fn fill_in(&self, hello: &mut LinkHello) {
+    pub(super) fn fill_in(&self, hello: &mut Hello) {
         hello.link = Some(self.number);
         hello.peer_link = self.remote.as_ref().and_then(|remote| remote.number);
         hello.sent = Some(self.sent).filter(|sent| *sent > 0);
@@ -114,7 +114,7 @@ impl Link {
         std::mem::replace(&mut self.lanes, lanes)
     }
 
-    pub(super) fn classify(&self, hello: &LinkHello) -> HelloKind {
+    pub(super) fn classify(&self, hello: &Hello) -> HelloKind {
         let known = self.remote.as_ref().map_or(hello.link, |remote| remote.number);
         if hello.peer_link.is_some_and(|number| number != self.number) || hello.link < known {
             HelloKind::Stale
@@ -126,7 +126,7 @@ impl Link {
     }
 
     /// Takes a `Hello` of this link. Returns the start of its lane: the number of frames that came before it.
-    pub(super) fn accept(&mut self, now: Time, hello: &LinkHello) -> u64 {
+    pub(super) fn accept(&mut self, now: Time, hello: &Hello) -> u64 {
         self.greeted_at = None;
         let first = Remote { number: hello.link, newest_start: 0, on_newest: 0, missing: 0, missing_since: now };
         let remote = self.remote.get_or_insert(first);
@@ -168,10 +168,8 @@ impl Link {
 mod tests {
     use super::*;
 
-    fn hello(link: Option<u64>, peer_link: Option<u64>, sent: u64) -> LinkHello {
-        let mut hello = LinkHello::default();
-        (hello.link, hello.peer_link, hello.sent) = (link, peer_link, Some(sent));
-        hello
+    fn hello(link: Option<u64>, peer_link: Option<u64>, sent: u64) -> Hello {
+        Hello { link, peer_link, sent: Some(sent), ..Hello::default() }
     }
 
     #[test]

@@ -14,8 +14,8 @@ use libp2p_swarm::ConnectionId;
 use super::Behaviour;
 use super::link::HelloKind;
 use super::peer::{PeerKind, PeerState, Standing};
-use crate::protocol::interface::{Command, Refusal};
-use crate::protocol::node::{Hello, Input, LinkHello};
+use crate::protocol::interface::Refusal;
+use crate::protocol::node::{Hello, Input};
 use crate::swarm::connection::lane_queues::LaneQueues;
 use crate::swarm::connection::{Job, ReaderId};
 
@@ -42,7 +42,7 @@ pub(super) enum LinkEnd {
 /// Returns the peer if this input ends its established link.
 fn find_ended_peer(input: &Input<PeerId>) -> Option<PeerId> {
     match input {
-        Input::Disconnected(peer) | Input::Restarted(peer) | Input::Command(Command::EndLink { peer }) => Some(*peer),
+        Input::Disconnected(peer) | Input::Restarted(peer) | Input::LinkReset(peer) => Some(*peer),
         _ => None,
     }
 }
@@ -52,19 +52,16 @@ fn is_from_link(input: &Input<PeerId>, peer: PeerId) -> bool {
     match input {
         Input::Received { from, .. }
         | Input::Connected(from)
-        | Input::Command(
-            Command::ReceiveFrame { from, .. }
-            | Command::BeginLink { peer: from }
-            | Command::RecordConnection { peer: from, .. }
-            | Command::RecordKeepAlive { peer: from, .. },
-        ) => *from == peer,
+        | Input::LinkBegan(from)
+        | Input::Route { peer: from, .. }
+        | Input::KeepAlive { peer: from, .. } => *from == peer,
         _ => false,
     }
 }
 
 impl Behaviour {
     /// Handles the first frame of a peer's lane.
-    pub(super) fn on_hello(&mut self, peer: PeerId, connection: ConnectionId, reader: ReaderId, hello: &LinkHello) {
+    pub(super) fn on_hello(&mut self, peer: PeerId, connection: ConnectionId, reader: ReaderId, hello: &Hello) {
         let Some(carrier) = self.peers.get_mut(&peer).and_then(|state| state.connections.get_mut(&connection)) else {
             return;
         };
@@ -150,7 +147,7 @@ impl Behaviour {
     }
 
     /// Makes a peer's lane part of the present link. The first one establishes that.
-    fn accept_lane(&mut self, peer: PeerId, id: ConnectionId, reader: ReaderId, hello: &LinkHello) {
+    fn accept_lane(&mut self, peer: PeerId, id: ConnectionId, reader: ReaderId, hello: &Hello) {
         let now = self.timers.now();
         let Some(state) = self.peers.get_mut(&peer) else { return };
         let Some(connection) = state.connections.get_mut(&id) else { return };
@@ -163,7 +160,7 @@ impl Behaviour {
         if state.link.is_unnumbered() && is_first_lane {
             self.inputs.push_back(Input::Connected(peer));
         } else if is_new_link {
-            self.inputs.push_back(Input::Command(Command::BeginLink { peer }));
+            self.inputs.push_back(Input::LinkBegan(peer));
         }
         if is_new_link {
             self.inputs.extend(connection.public_address.clone().map(|address| Input::Remote { peer, address }));
@@ -248,11 +245,11 @@ impl Behaviour {
             _ if !is_established => return self.unreachable.extend(is_requested.then_some(peer)),
             LinkEnd::Closed => Input::Disconnected(peer),
             LinkEnd::Restarted => Input::Restarted(peer),
-            LinkEnd::Reset => Input::Command(Command::EndLink { peer }),
+            LinkEnd::Reset => Input::LinkReset(peer),
             LinkEnd::Unreachable | LinkEnd::NoRoom => {
                 let is_full = end == LinkEnd::NoRoom;
                 self.inputs.push_back(if is_full { Input::NoRoom(peer) } else { Input::Unreachable(peer) });
-                Input::Command(Command::EndLink { peer })
+                Input::LinkReset(peer)
             }
         };
         self.inputs.push_back(report);

@@ -81,7 +81,7 @@ use super::stream::header::ANSWER_TIMEOUT;
 use super::tasks::Tasks;
 use crate::protocol::cost::{JoinCost, week_at};
 use crate::protocol::interface::{Command, MAX_FRAME, StreamLoad, Token};
-use crate::protocol::node::{Hello, Input, LinkHello, Output};
+use crate::protocol::node::{Hello, Input, Output};
 use crate::protocol::seal::Keys;
 use crate::protocol::{Config, Node};
 
@@ -130,7 +130,7 @@ pub struct Behaviour {
     /// Protocol names for the substreams of this network.
     names: ProtocolNames,
     /// Template for the first frame on each lane.
-    greeting: LinkHello,
+    greeting: Hello,
     link_numbers: LinkNumbers,
     /// Whether the swarm's owner lets NEBLO close connections.
     pub(super) closes_connections: bool,
@@ -215,10 +215,12 @@ impl Behaviour {
         shared.has_catalogue = !config.path_policy.is_paper();
         let shared = Arc::new(shared);
         let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
-        let mut greeting = LinkHello::default();
-        greeting.versions = Hello::VERSION_1;
-        greeting.incarnation = rng.next_u64();
-        greeting.max_frame = MAX_FRAME as u32;
+        let greeting = Hello {
+            versions: Hello::VERSION_1,
+            incarnation: rng.next_u64(),
+            max_frame: MAX_FRAME as u32,
+            ..Hello::default()
+        };
         let link_numbers = LinkNumbers::new(rng.next_u64());
         let directory = Arc::<DirectoryQueue>::default();
         let incoming = Arc::<IncomingQueues>::default();
@@ -332,7 +334,7 @@ impl Behaviour {
     #[doc(hidden)]
     pub fn set_network(&mut self, network: Arc<crate::swarm::address_policy::Network>) {
         if self.addresses.set_network(network) {
-            self.push_command(crate::protocol::interface::Command::RecordNetworkChange);
+            self.inputs.push_back(Input::NetworkChanged);
         }
     }
 

@@ -3,15 +3,12 @@
 use libp2p_identity::PeerId;
 
 use super::Behaviour;
-use super::frames::OutboundFrame;
-use crate::protocol::interface::Event;
 use crate::protocol::node::Output;
 
 impl Behaviour {
     pub(in crate::swarm) fn execute(&mut self, output: Output<PeerId>) {
         match output {
-            Output::Send { to, lane, frame } => self.send(&to, lane, OutboundFrame::released(&frame)),
-            Output::Event(Event::SendFrame { to, lane, frame }) => self.send(&to, lane, OutboundFrame::private(frame)),
+            Output::Send { to, lane, frame } => self.send(&to, lane, &frame),
             Output::Arm { after, timer } => self.timers.arm(after, timer),
             Output::Hold(contact) => self.hold(&contact),
             Output::Release(peer) => self.release(peer),

@@ -4,7 +4,7 @@ use libp2p_identity::PeerId;
 
 use super::Behaviour;
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Command, StreamLoad};
+use crate::protocol::interface::StreamLoad;
 use crate::protocol::node::Input;
 use crate::swarm::stream::StreamActivity;
 
@@ -33,7 +33,7 @@ impl Behaviour {
             StreamLoad::Heavy => self.stream_loads.remove(&peer),
             _ => self.stream_loads.insert(peer, load),
         };
-        self.inputs.push_back(Input::Command(Command::RecordStreamLoad { peer, load }));
+        self.inputs.push_back(Input::StreamLoad { peer, load });
     }
 
     /// Looks at all peers without a heavy load, because one has got more. This also forgets those that have gone.

@@ -8,7 +8,7 @@ use super::lane_queues::LaneQueues;
 use super::mailbox::{BatchGuard, Mailbox};
 use crate::protocol::WireError;
 use crate::protocol::interface::{Lane, StreamHeader};
-use crate::protocol::node::{Frame, LinkHello};
+use crate::protocol::node::Frame;
 use crate::swarm::stream::Substream;
 
 /// How a peer broke the protocol.
@@ -28,21 +28,17 @@ pub enum Violation {
 
 /// Identifies a substream of the remote among those of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReaderId {
+pub(crate) struct ReaderId {
     pub(crate) lane: Lane,
     pub(crate) number: u64,
 }
 
-/// A frame that has arrived.
+/// A frame that has arrived, with its substream. The first one of a substream is a `Hello`, and no later one is.
 #[derive(Debug)]
-pub enum AnyFrame {
-    /// The first frame of a substream. The remote speaks NEBLO on our network.
-    Hello(Box<LinkHello>),
-    Released(Box<Frame<PeerId>>),
-    /// The bytes of a frame that [`Frame`] cannot hold.
-    Private(Vec<u8>),
-    /// A frame of a later release. The link only counts it.
-    Unknown,
+pub struct InboundFrame {
+    pub(crate) reader: ReaderId,
+    /// `None` for a kind that this node does not know. The link only counts it.
+    pub(crate) frame: Option<Box<Frame<PeerId>>>,
 }
 
 /// An event from the handler to the behaviour.
@@ -58,8 +54,8 @@ pub enum ToBehaviour {
     RelayAnswer(Option<bool>),
     /// A substream for these queues has ended, although the connection is still open. The remote has ended its link.
     LaneReset(Arc<LaneQueues>),
-    /// Frames with their substreams, in order of arrival within each lane.
-    Frames(Vec<(ReaderId, AnyFrame)>, BatchGuard),
+    /// Frames, in order of arrival within each lane.
+    Frames(Vec<InboundFrame>, BatchGuard),
     /// The remote broke the protocol.
     Violation(Violation),
     /// The remote requests a stream.

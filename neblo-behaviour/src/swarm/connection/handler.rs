@@ -18,7 +18,7 @@ use libp2p_swarm::handler::{
 };
 use libp2p_swarm::{Stream, SubstreamProtocol};
 
-use super::events::{AnyFrame, ReaderId, ToBehaviour, Violation};
+use super::events::{InboundFrame, ReaderId, ToBehaviour, Violation};
 use super::idle_timeout::{IdleTimeout, IdleTimeouts};
 use super::lane_queues::LaneQueues;
 use super::lanes::{FramingError, LaneReader, LaneWriter, is_not_supported};
@@ -28,7 +28,7 @@ use super::upgrade::{Negotiated, ProtocolNames, SubstreamKind, Upgrade};
 use crate::protocol::WireError;
 use crate::protocol::interface::{Lane, MAX_FRAME, Refusal, StreamHeader};
 use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Hello, LinkHello};
+use crate::protocol::node::{Frame, Hello};
 use crate::swarm::clock::Sleep;
 use crate::swarm::counters::{add, count};
 use crate::swarm::shared::Shared;
@@ -90,7 +90,7 @@ pub struct Handler {
     outbound: [LaneWriter; 2],
     inbound: [LaneReader; 2],
     /// The next batch. It waits until the behaviour has handled the last one.
-    frames: Vec<(ReaderId, AnyFrame)>,
+    frames: Vec<InboundFrame>,
     frame_bytes: usize,
     /// The remote's limit on frame size.
     max_frame: usize,
@@ -300,42 +300,36 @@ impl Handler {
     fn on_frame(&mut self, lane: Lane, bytes: &Bytes) -> Result<(), Violation> {
         let inbound = &mut self.inbound[lane_index(lane)];
         let reader = inbound.id;
+        let frame = Frame::<PeerId>::from_shared(bytes);
         if !std::mem::replace(&mut inbound.has_hello, true) {
-            let hello = LinkHello::from_frame(bytes).map_err(|_| Violation::Hello)?;
+            let Ok(Frame::Hello(hello)) = frame else { return Err(Violation::Hello) };
             self.on_hello(reader, hello);
             return Ok(());
         }
-        let frame = match Frame::<PeerId>::read_private(bytes) {
-            Err(WireError::UnknownKind) => Frame::from_shared(bytes).map(|frame| AnyFrame::Released(Box::new(frame))),
-            private => private.map(AnyFrame::Private),
-        };
         let frame = match frame {
-            Ok(frame) => frame,
+            Ok(Frame::Hello(_)) => return Err(Violation::Hello),
+            Ok(frame) => Some(Box::new(frame)),
             Err(WireError::UnknownKind) => {
                 count(&self.shared.counters.frames_unknown);
-                AnyFrame::Unknown
+                None
             }
             Err(error) => return Err(Violation::Malformed(error)),
         };
-        if let AnyFrame::Released(frame) = &frame {
-            match **frame {
-                Frame::Hello(_) => return Err(Violation::Hello),
-                Frame::Link(LinkMessage { answer: false, .. }) => self.idle_timeout.record_probe(),
-                _ => {}
-            }
+        if let Some(Frame::Link(LinkMessage { answer: false, .. })) = frame.as_deref() {
+            self.idle_timeout.record_probe();
         }
-        self.frames.push((reader, frame));
+        self.frames.push(InboundFrame { reader, frame });
         self.frame_bytes += bytes.len();
         Ok(())
     }
 
-    fn on_hello(&mut self, reader: ReaderId, hello: LinkHello) {
+    fn on_hello(&mut self, reader: ReaderId, hello: Hello) {
         if hello.versions & Hello::VERSION_1 == 0 {
             return self.report_foreign();
         }
         self.max_frame = usize::try_from(hello.max_frame).map_or(MAX_FRAME, |max| max.min(MAX_FRAME));
         self.has_hello = true;
-        self.frames.push((reader, AnyFrame::Hello(Box::new(hello))));
+        self.frames.push(InboundFrame { reader, frame: Some(Box::new(Frame::Hello(hello))) });
     }
 
     /// Reads frames of a lane until the batch is full.

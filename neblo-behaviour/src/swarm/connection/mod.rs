@@ -23,7 +23,7 @@ mod mailbox;
 mod relay_limits;
 pub(crate) mod upgrade;
 
-pub(crate) use self::events::{AnyFrame, ReaderId, ToBehaviour};
+pub(crate) use self::events::{InboundFrame, ReaderId, ToBehaviour};
 pub(crate) use self::handler::Handler;
 pub(crate) use self::idle_timeout::IdleTimeouts;
 pub(crate) use self::mailbox::{BatchGuard, Job, KeepAlive, Mailbox};

@@ -23,21 +23,13 @@ fn is_about_addresses(input: &Input<PeerId>) -> bool {
 }
 
 #[test]
-fn a_node_hears_of_a_direct_connection_and_of_a_private_frame() {
+fn a_node_hears_of_a_direct_connection() {
     neblo_testing::run(async |net| {
-        use crate::protocol::interface::Event;
-
         let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];
-        let (to, report) = (contact(&nodes[1]), vec![0x82, 8, 0xa1, 1, 0xf5]);
-        nodes[0].behaviour_mut().execute(Output::Event(Event::SendFrame {
-            to,
-            lane: Lane::Urgent,
-            frame: report.clone(),
-        }));
-        let is_report = |input: &Input<PeerId>| matches!(input, Input::Command(Command::ReceiveFrame { frame, .. }) if *frame == report);
-        run(&mut nodes, |nodes| inputs(&mut nodes[1]).iter().any(is_report)).await;
-        let is_direct =
-            |input: &Input<PeerId>| matches!(input, Input::Command(Command::RecordConnection { is_direct: true, .. }));
+        let peers: Vec<_> = nodes.iter().map(contact).collect();
+        send(&mut nodes[0], &peers[1], Lane::Urgent, probe(1));
+        run(&mut nodes, |nodes| nonces(&mut nodes[1], peers[0].peer) == [1]).await;
+        let is_direct = |input: &Input<PeerId>| matches!(input, Input::Route { is_direct: true, .. });
         assert!(inputs(&mut nodes[1]).iter().any(is_direct));
     });
 }

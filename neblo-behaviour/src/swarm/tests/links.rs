@@ -2,8 +2,7 @@
 
 use super::connections::connected_twice;
 use super::*;
-use crate::protocol::interface::Event;
-use crate::protocol::node::{Hello, LinkHello};
+use crate::protocol::node::Hello;
 use crate::protocol::ring::{Nudge, RingMessage};
 
 /// A frame that must not be lost.
@@ -16,7 +15,7 @@ fn count_links(node: &mut Swarm<Behaviour>, peer: PeerId) -> usize {
 }
 
 fn count_resets(node: &mut Swarm<Behaviour>) -> usize {
-    inputs(node).iter().filter(|input| matches!(input, Input::Command(Command::EndLink { .. }))).count()
+    inputs(node).iter().filter(|input| matches!(input, Input::LinkReset(_))).count()
 }
 
 fn count_nudges(node: &mut Swarm<Behaviour>) -> usize {
@@ -134,9 +133,7 @@ fn only_the_loss_of_a_frame_that_nobody_repeats_ends_a_link() {
         assert_eq!(count_resets(&mut nodes[0]), 0);
 
         for _ in 0..10_000 {
-            let frame = vec![0x82, 12, 0xa0];
-            let to = peers[1].clone();
-            nodes[0].behaviour_mut().execute(Output::Event(Event::SendFrame { to, lane: Lane::Urgent, frame }));
+            send(&mut nodes[0], &peers[1], Lane::Urgent, nudge());
         }
         run(&mut nodes, |nodes| nodes.iter_mut().all(|node| count_resets(node) == 1)).await;
     });
@@ -160,9 +157,8 @@ fn a_peer_of_an_earlier_release_is_reported_as_one() {
     neblo_testing::run(async |net| {
         let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];
         let peers: Vec<_> = nodes.iter().map(contact).collect();
-        let mut hello = LinkHello::default();
-        (hello.versions, hello.max_frame) = (Hello::VERSION_1, 1 << 16);
-        nodes[0].behaviour_mut().first_frame = Some(hello.to_frame().into());
+        let hello = Hello { versions: Hello::VERSION_1, max_frame: 1 << 16, ..Hello::default() };
+        nodes[0].behaviour_mut().first_frame = Some(Frame::<PeerId>::Hello(hello).to_bytes().into());
         send(&mut nodes[0], &peers[1], Lane::Urgent, nudge());
         run(&mut nodes, |nodes| count_nudges(&mut nodes[1]) == 1).await;
         assert!(inputs(&mut nodes[1]).iter().any(|input| matches!(input, Input::Connected(_))));

@@ -32,7 +32,7 @@ use self::testnet::{start, start_as, start_lazy};
 use super::{Behaviour, Clock, QuicWindows, SwarmConfig};
 use crate::protocol::Config;
 use crate::protocol::context::Contact;
-use crate::protocol::interface::{Command, Lane};
+use crate::protocol::interface::Lane;
 use crate::protocol::link::LinkMessage;
 use crate::protocol::node::{Frame, Input, Output};
 
@@ -183,7 +183,7 @@ fn has_connected(node: &mut Swarm<Behaviour>, peer: PeerId) -> bool {
 }
 
 fn is_link_with(input: &Input<PeerId>, peer: PeerId) -> bool {
-    matches!(input, Input::Command(Command::BeginLink { peer: other }) if *other == peer)
+    matches!(input, Input::LinkBegan(other) if *other == peer)
 }
 
 fn nonces(node: &mut Swarm<Behaviour>, peer: PeerId) -> Vec<u64> {

@@ -13,7 +13,7 @@ pub(super) async fn next_command(nodes: &mut [Swarm<Behaviour>]) -> Command<Peer
     let mut command = None;
     run(nodes, |nodes| {
         let inputs = inputs(&mut nodes[0]);
-        inputs.retain(|input| !matches!(input, Input::Command(Command::RecordConnection { .. })));
+        inputs.retain(|input| !matches!(input, Input::Route { .. }));
         let at = inputs.iter().position(|input| matches!(input, Input::Command(_)));
         command = at.map(|at| inputs.remove(at));
         command.is_some()

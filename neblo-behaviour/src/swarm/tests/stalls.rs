@@ -11,8 +11,7 @@ async fn hear_of_closing(net: &Testnet, stall: Duration) -> Input<PeerId> {
     nodes.pop();
     // Nobody polls it meanwhile.
     net.advance(stall).await;
-    let is_end =
-        |input: &Input<PeerId>| matches!(input, Input::Disconnected(_) | Input::Command(Command::EndLink { .. }));
+    let is_end = |input: &Input<PeerId>| matches!(input, Input::Disconnected(_) | Input::LinkReset(_));
     run(&mut nodes, |nodes| inputs(&mut nodes[0]).iter().any(is_end)).await;
     inputs(&mut nodes[0]).drain(..).find(is_end).unwrap()
 }
@@ -22,6 +21,6 @@ fn only_a_healthy_node_takes_a_closed_connection_for_a_death() {
     neblo_testing::run(async |net| {
         assert!(matches!(hear_of_closing(&net, Duration::ZERO).await, Input::Disconnected(_)));
         let after_stall = hear_of_closing(&net, Duration::from_secs(12)).await;
-        assert!(matches!(after_stall, Input::Command(Command::EndLink { .. })));
+        assert!(matches!(after_stall, Input::LinkReset(_)));
     });
 }

@@ -148,13 +148,15 @@ fn a_closed_code_keeps_all_who_came_through_it_even_behind_its_inviters_back() {
 fn a_latecomer_whom_an_older_member_lets_in_keeps_no_member_out() {
     for seed in seeds(4_170..4_186) {
         let (mut friends, old, others) = (Friends::gather(seed, 5, Config::default()), 4, [0, 1, 2, 3]);
-        friends.sim.withhold_private_frames(old);
+        friends.sim.filter_frames(move |sent| sent.to != old || !matches!(sent.frame, Frame::Closing(_)));
         friends.close(0, 1);
         friends.sim.run(Duration::from_secs(2));
         others.iter().for_each(|peer| friends.sim.kill(*peer));
         friends.sim.run(Duration::from_secs(60));
         let late = friends.invite(0, 1, 1);
-        friends.sim.withhold_private_frames(late);
+        friends
+            .sim
+            .filter_frames(move |sent| ![old, late].contains(&sent.to) || !matches!(sent.frame, Frame::Closing(_)));
         friends.sim.command(late, |_| Command::AddKnownPeers { known: vec![contact(old)] });
         friends.wait_until_together(&[old, late], 90);
         if seed % 2 == 1 {

@@ -264,12 +264,12 @@ fn a_newcomer_shows_its_paths_to_one_friend() {
 fn homes_check_each_other_once_and_streams_arrive() {
     let mut homes = Homes::gather(seeds(4_720..4_721).start, 2, LINES);
     let sim = &mut homes.friends.sim;
-    let checks = sim.frames["private"];
+    let checks = sim.frames["connectivity"];
     // The router of 8 lets no hole through to 2, 4, 6, 10 and 12.
     assert_eq!([8, 4, 3].map(|peer| sim.node(peer).details().relayed_members), [5, 2, 0]);
     announce(sim, 8, b"picture");
     sim.run(Duration::from_secs(600));
     let (hits, ..) = look_up(sim, 12, b"picture");
     connect(sim, 12, &hits[0]).unwrap();
-    assert_eq!(sim.frames["private"], checks);
+    assert_eq!(sim.frames["connectivity"], checks);
 }

@@ -92,7 +92,7 @@ fn each_post_takes_a_path_of_its_own() {
 #[test]
 fn members_of_an_earlier_release_relay_posts_and_under_such_a_leader_the_others_still_read() {
     let mut friends = Friends::gather(7_001, 6, Config::default());
-    (1..4).for_each(|old| friends.sim.withhold_private_frames(old));
+    friends.sim.filter_frames(|sent| !(1..4).contains(&sent.to) || !matches!(sent.frame, Frame::Topics(_)));
     friends.start_topics(0..1);
     friends.start_topics(4..5);
     friends.sim.run(Duration::from_secs(30));

@@ -10,7 +10,8 @@ use rand::RngExt;
 
 use crate::protocol::backoff::Backoff;
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Command, Obstacle};
+use crate::protocol::interface::Obstacle;
+use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::link_lifetime::LinkEnd;
 use crate::swarm::behaviour::peer::PeerState;
@@ -100,7 +101,7 @@ impl Behaviour {
         }
         let jitter = self.rng.random_range(0.75..1.25);
         self.guest.back_offs.record(self.timers.now(), peer, obstacle, least_failures, jitter);
-        self.push_command(Command::RecordObstacle { peer, obstacle: Some(obstacle) });
+        self.inputs.push_back(Input::Obstacle { peer, obstacle: Some(obstacle) });
     }
 
     /// Returns what keeps this node from a peer, as far as it has found out by trying.
@@ -116,7 +117,7 @@ impl Behaviour {
             back_off.linked_at.get_or_insert(self.timers.now());
         }
         if back_off.review_at.take().is_some() {
-            self.push_command(Command::RecordObstacle { peer, obstacle: None });
+            self.inputs.push_back(Input::Obstacle { peer, obstacle: None });
         }
     }
 

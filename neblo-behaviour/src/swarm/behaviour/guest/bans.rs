@@ -6,7 +6,8 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
 
 use crate::protocol::context::Peer;
-use crate::protocol::interface::{Command, Obstacle};
+use crate::protocol::interface::Obstacle;
+use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::link_lifetime::LinkEnd;
 use crate::swarm::event::Event;
@@ -51,7 +52,7 @@ impl Behaviour {
         let cost = self.find_ban_cost(peer);
         self.forget_obstacle(peer);
         self.guest.banned.insert(peer);
-        self.push_command(Command::RecordObstacle { peer, obstacle: Some(Obstacle::Banned) });
+        self.inputs.push_back(Input::Obstacle { peer, obstacle: Some(Obstacle::Banned) });
         self.update_welcome(peer);
         self.end_link(peer, LinkEnd::Closed);
         self.events.push_back(ToSwarm::GenerateEvent(Event::Banned { peer, cost }));
@@ -61,7 +62,7 @@ impl Behaviour {
     /// Undoes [`ban_peer`](Self::ban_peer).
     pub fn unban_peer(&mut self, peer: PeerId) {
         if self.guest.banned.remove(&peer) {
-            self.push_command(Command::RecordObstacle { peer, obstacle: None });
+            self.inputs.push_back(Input::Obstacle { peer, obstacle: None });
             self.update_welcome(peer);
             self.shared.waker.wake();
         }

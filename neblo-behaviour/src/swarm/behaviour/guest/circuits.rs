@@ -18,7 +18,7 @@ use rand::RngExt;
 
 use crate::protocol::context::Time;
 use crate::protocol::interface::Obstacle;
-use crate::protocol::node::LinkHello;
+use crate::protocol::node::Hello;
 use crate::protocol::rate::{Bucket, Limit};
 use crate::swarm::address::find_relay;
 use crate::swarm::behaviour::Behaviour;
@@ -123,11 +123,11 @@ impl Circuits {
         }
     }
 
-    pub(in crate::swarm::behaviour) fn on_hello(&mut self, connection: &mut Connection, hello: &LinkHello) {
+    pub(in crate::swarm::behaviour) fn on_hello(&mut self, connection: &mut Connection, hello: &Hello) {
         if !connection.is_circuit || !self.is_sparing {
             return;
         }
-        connection.is_limited = self.warns_of(connection) || hello.features & LinkHello::LIMITED_CIRCUIT != 0;
+        connection.is_limited = self.warns_of(connection) || hello.features & Hello::LIMITED_CIRCUIT != 0;
         let Some(relay) = connection.relay else { return };
         if connection.is_limited {
             self.unlimited.remove(&relay);

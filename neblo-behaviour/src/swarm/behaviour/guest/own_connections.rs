@@ -10,7 +10,7 @@ use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
 
 use crate::protocol::context::Time;
-use crate::protocol::interface::Command;
+use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::{Connection, PeerState};
 
@@ -37,7 +37,7 @@ impl Behaviour {
             |state: &PeerState| state.connections.values().any(|open| open.dialled_address.is_none());
         let state = self.peers.get_mut(&peer).filter(|state| state.link.is_established() && is_dialled_by_peer(state));
         if state.is_some_and(|state| !std::mem::replace(&mut state.link.is_claimed, true)) && !self.guest.is_host {
-            self.push_command(Command::ClaimConnection { peer });
+            self.inputs.push_back(Input::ConnectionShared(peer));
         }
     }
 

@@ -12,7 +12,8 @@ use libp2p_swarm::ConnectionDenied;
 
 use super::back_offs::CLOSES_WITHIN;
 use crate::protocol::context::Time;
-use crate::protocol::interface::{Command, Need};
+use crate::protocol::interface::Need;
+use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::PeerState;
 
@@ -114,14 +115,14 @@ impl Behaviour {
         self.guest.room.limit.take_if(is_outdated);
         let max_peers = self.guest.room.count_max_peers();
         if std::mem::replace(&mut self.guest.room.reported_max_peers, max_peers) != max_peers {
-            self.push_command(Command::RecordMaxPeers { max_peers });
+            self.inputs.push_back(Input::MaxPeers(max_peers));
         }
         self.shed_surplus(now);
         self.review_crossed_dials(now);
         let free = self.guest.room.count_free(self.count_kept_peers(|_| true), connections);
         let has_room = |free: Option<isize>| free.is_none_or(|free| free > 0);
         if has_room(std::mem::replace(&mut self.guest.room.free, free)) != has_room(free) {
-            self.push_command(Command::RecordRoom { has_room: has_room(free) });
+            self.inputs.push_back(Input::Room { has_room: has_room(free) });
         }
     }
 
@@ -157,7 +158,7 @@ impl Behaviour {
         let Some(state) = self.peers.get_mut(&peer) else { return };
         state.is_shed = true;
         state.update_keep_alive();
-        self.push_command(Command::AnnounceParting { peer });
+        self.inputs.push_back(Input::ConnectionShed(peer));
     }
 
     /// Keeps the connections of a shed peer alive again, because it has become essential.

@@ -5,7 +5,7 @@ use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 
 use crate::protocol::Config;
 use crate::protocol::interface::Failure;
-use crate::protocol::node::LinkHello;
+use crate::protocol::node::Hello;
 
 const WRONG_KEY_TYPE: &str = "the swarm's key must be Ed25519 or secp256k1, because members sign with it";
 const OTHER_KEY: &str = "NEBLO's key is not that of the swarm: pass the swarm's own key to `Behaviour::new`";
@@ -87,7 +87,7 @@ impl Setup {
     }
 
     /// Returns false if the sender of a `Hello` knows this node under another identity. `is_dialled` says that this node has chosen it.
-    pub(in crate::swarm::behaviour) fn check_identity(&mut self, hello: &LinkHello, is_dialled: bool) -> bool {
+    pub(in crate::swarm::behaviour) fn check_identity(&mut self, hello: &Hello, is_dialled: bool) -> bool {
         let Some(receiver) = hello.receiver.filter(|_| self.identity != Identity::Confirmed) else { return true };
         if receiver == self.short_id {
             self.identity = Identity::Confirmed;
