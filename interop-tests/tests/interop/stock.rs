@@ -91,9 +91,9 @@ async fn a_stock_node_is_greeted_and_answered() {
     for wanted in ["pinged", "hello", "answered"] {
         assert!(names.contains(&wanted), "{names:?}");
     }
-    // The bytes contain the versions and the longest frame. Features, incarnation, clock, link and receiver may vary.
+    // The bytes contain the versions and the longest frame. Features, incarnation, clock, links and receiver may vary.
     let hello = events.iter().find(|event| event["event"] == "hello").unwrap()["hex"].as_str().unwrap();
-    assert!(hello.starts_with("8200a70102") && hello.contains("041a00028000061a"), "{hello}");
+    assert!(hello.starts_with("8200a80102") && hello.contains("041a00028000061a"), "{hello}");
     assert_eq!(violations(&handle).await, 0);
 }
 

@@ -537,6 +537,7 @@ export const texts = {
       unreachable: { title: 'No', text: 'Your router lets nobody in, and no friend’s computer can help now.' },
       checking: { title: 'Finding out…', text: 'This takes a moment.' },
     },
+    outdated: peer => `The computer ${peer} runs a release of NEBLO before 0.2.6. It cannot connect to you until its owner upgrades.`,
     clock: time => `Your clock differs from your friends’ clocks by ${time}. Set it right in your computer’s settings.`,
     roles: { leader: 'Leader: keeps the list for the others', member: 'Member' },
     connections: (direct, relayed) => `${direct} direct, ${relayed} with a friend’s help`,

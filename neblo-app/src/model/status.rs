@@ -63,6 +63,9 @@ pub(crate) struct CommandStatus {
     pub(crate) counters: std::collections::BTreeMap<String, u64>,
     #[serde(default)]
     pub(crate) clock_ahead: i64,
+    /// The peers that the node refuses until they upgrade, because they run a release before 0.2.6.
+    #[serde(default)]
+    pub(crate) outdated_peers: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) computers: Option<super::Computers>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

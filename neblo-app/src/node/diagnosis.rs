@@ -16,7 +16,8 @@ use crate::{
 
 /// Explains what cuts this node off, if it knows that.
 pub(crate) fn diagnose(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
-    diagnose_locally(net, data).or_else(|| find_other_settings(net, data, config)).or_else(|| {
+    let mismatch = diagnose_locally(net, data).or_else(|| find_outdated_friend(net));
+    mismatch.or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
             return None;
         }
@@ -27,6 +28,17 @@ pub(crate) fn diagnose(net: &Net, data: &DataDir, config: &Settings) -> Option<N
         }
         obstacle.or_else(|| Some(explain_lost_friends(net, &[&config.bootstrap[..], &known].concat())))
     })
+}
+
+/// Explains that this node is alone because it refuses the only peers that answer.
+fn find_outdated_friend(net: &Net) -> Option<NodeProblem> {
+    let outdated = net.host().handle().list_outdated_peers();
+    let friend = outdated.first()?;
+    if net.host().peers().iter().any(|peer| !outdated.contains(&peer.id)) {
+        return None;
+    }
+    let problem = unreachable(&format!("your friend's node {friend} runs a release before 0.2.6"));
+    Some(problem.advise("ask your friend to upgrade NEBLO"))
 }
 
 /// Explains why a member is connected to nobody. It knows its friends at these addresses.

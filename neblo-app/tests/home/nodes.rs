@@ -193,11 +193,6 @@ impl Net {
         }
     }
 
-    /// Options of `publish` and `get`. In release 0.1, the leader of the only subgroup cannot hide.
-    fn options(&self, number: usize) -> &[&str] {
-        if self.is_released(number) { &["--allow-weak"] } else { &[] }
-    }
-
     fn launch(&self, number: usize) -> Node {
         self.launch_with(number, &[])
     }
@@ -294,7 +289,7 @@ impl Net {
         let path = self.path(&format!("file{file}"));
         let content = bytes(len, u32::try_from(file << 20).unwrap());
         fs::write(&path, &content).unwrap();
-        let publish = [&["publish", path.to_str().unwrap()], self.options(number)].concat();
+        let publish = ["publish", path.to_str().unwrap()];
         let published = self.ask(number, &publish, deadline)?;
         let link = published["link"].as_str().ok_or_else(|| format!("`publish` names no link: {published}"))?;
         Ok(Published { link: link.to_owned(), content })
@@ -308,7 +303,7 @@ impl Net {
     /// Starts a download on a node.
     pub(crate) fn download(&self, number: usize, file: &Published) -> Download {
         let mut get = self.program(number);
-        get.arg("get").args(self.options(number));
+        get.arg("get");
         Download::start_with(get, &self.nodes[number], &file.link, &self.target(number, file))
     }
 

@@ -48,9 +48,9 @@ pub(crate) fn families() {
     net.fetch(3, &large, choose_deadline(end)).result.unwrap();
 }
 
-/// Nodes of release 0.1 and of this one are one network, and nodes at home reach both.
+/// Nodes of release 0.2.6 and of this one are one network, and nodes at home reach both.
 pub(crate) fn released() {
-    let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.1");
+    let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.2.6");
     let mut lab = Lab::open();
     let end = Instant::now() + Duration::from_secs(110);
     let hosts = (0..4).map(|_| lab.host(Kind::Open)).collect();

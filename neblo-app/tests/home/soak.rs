@@ -1,6 +1,6 @@
 //! A week in an hour: a circle behind routers with a keeper, a followed folder and a service. Members sleep, are killed, and upgrade.
 //!
-//! `NEBLO_0_2_1` names the program of that release. `NEBLO_SOAK_MINUTES` changes the duration, and `NEBLO_PROGRAM` the program.
+//! `NEBLO_RELEASED` names the program of release 0.2.6. `NEBLO_SOAK_MINUTES` changes the duration, and `NEBLO_PROGRAM` the program.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -29,7 +29,7 @@ const SERVER: usize = 1;
 /// It publishes the folder that the next two follow.
 const OWNER: usize = 2;
 const FOLLOWERS: [usize; 2] = [3, 4];
-/// These run release 0.2.1 for the first half.
+/// These run release 0.2.6 for the first half.
 const LATE: [usize; 2] = [7, 8];
 /// Time between two rounds. Each stands for about half an hour.
 const ROUND: Duration = Duration::from_secs(10);
@@ -57,7 +57,7 @@ struct Soak {
     nodes: Vec<Node>,
     hosts: Vec<Host>,
     programs: Vec<PathBuf>,
-    /// The program of release 0.2.1.
+    /// The program of release 0.2.6.
     earlier: PathBuf,
     /// Each absent member with the round of its return.
     away: BTreeMap<usize, (Absence, u32)>,
@@ -306,7 +306,8 @@ fn start_echo(socket: &Path) {
 pub(crate) fn a_week_in_an_hour() {
     crate::harness::enforce_time_limits();
     let program = locate_program();
-    let earlier = PathBuf::from(env::var_os("NEBLO_0_2_1").expect("NEBLO_0_2_1 names the program of release 0.2.1"));
+    let earlier =
+        PathBuf::from(env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.2.6"));
     let duration =
         Duration::from_secs(60 * env::var("NEBLO_SOAK_MINUTES").map_or(60, |minutes| minutes.parse().unwrap()));
     let mut lab = Lab::open();

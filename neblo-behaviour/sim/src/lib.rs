@@ -150,7 +150,6 @@ pub struct Simulation {
     models_links: bool,
     requires_proofs: bool,
     finds_proofs: Arc<AtomicBool>,
-    ignores_early: bool,
     watcher: Option<Watcher>,
     filter: Option<Filter>,
 
@@ -201,7 +200,6 @@ impl Simulation {
             models_links: false,
             requires_proofs: false,
             finds_proofs: Arc::new(AtomicBool::new(true)),
-            ignores_early: false,
             watcher: None,
             filter: None,
 
@@ -278,11 +276,6 @@ impl Simulation {
     /// Sets whether hosts find their proofs of work, or are still searching.
     pub fn find_proofs(&mut self, found: bool) {
         self.finds_proofs.store(found, Ordering::Relaxed);
-    }
-
-    /// Makes all relays ignore the field `early` of streams, like relays of release 0.1.
-    pub fn ignore_early_streams(&mut self) {
-        self.ignores_early = true;
     }
 
     /// Sets the start of the run, in seconds since 1970.

@@ -102,8 +102,7 @@ impl Simulation {
         self.queue.push(self.now + after, Due::Stream(StreamStep { stream, from, to, header }));
     }
 
-    pub(super) fn on_stream_step(&mut self, mut step: StreamStep) {
-        step.header.early &= !self.ignores_early;
+    pub(super) fn on_stream_step(&mut self, step: StreamStep) {
         let is_reachable = self.hosts.get(step.to as usize).is_some_and(|host| host.alive && !host.frozen);
         if !is_reachable {
             return self.refuse(step.stream, Refusal::Unreachable);

@@ -13,10 +13,10 @@ use yamux::Mode;
 
 use super::address::Address;
 use super::connection::Connection;
-use super::greeting::{EARLY, Message, Password, ResumeToken, derive_proof, send_password, send_token};
+use super::greeting::{EARLY, Message, Password, ResumeToken, derive_proof, send_token};
 use super::pause::CallerGate;
 use super::resumable::StreamSupply;
-use super::start::{start_plain, start_resumable};
+use super::start::start_resumable;
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{Failure, Hit, Refusal};
 use crate::swarm::handle::DialPause;
@@ -49,8 +49,6 @@ pub struct Dialer {
     handle: ProvideHandle,
     target: Target,
     password: Password,
-    /// Whether the listener may be of release 0.2.0, which cannot resume.
-    accepts_plain: bool,
 }
 
 impl fmt::Debug for Dialer {
@@ -62,17 +60,17 @@ impl fmt::Debug for Dialer {
 impl Dialer {
     pub(crate) fn for_address(handle: ProvideHandle, address: &Address) -> Self {
         let target = Target::Key { key: address.key(), query: address.tag() };
-        Self { handle, target, password: address.password(), accepts_plain: false }
+        Self { handle, target, password: address.password() }
     }
 
     pub(crate) fn for_name(handle: ProvideHandle, name: &str) -> Self {
-        Self { handle, target: Target::Name(name.to_owned()), password: Password::default(), accepts_plain: false }
+        Self { handle, target: Target::Name(name.to_owned()), password: Password::default() }
     }
 
-    /// Dials a port of `neblo expose`, of any release. `query` finds its publication.
+    /// Dials a port of `neblo expose`. `query` finds its publication.
     pub fn for_exposed_port(handle: ProvideHandle, address: &Address, query: Vec<u8>) -> Self {
         let target = Target::Key { key: address.key(), query };
-        Self { handle, target, password: address.password(), accepts_plain: true }
+        Self { handle, target, password: address.password() }
     }
 
     /// Opens the connection, within the handle's deadline.
@@ -87,17 +85,8 @@ impl Dialer {
         let pauses_traffic = handle.dial_pause == Some(DialPause::AllTraffic);
         for _ in 0..MAX_GREETINGS {
             let (mut stream, can_resume, hit) = self.search(&handle.clone().with_deadline(time_left())).await?;
-            if !can_resume && (!self.accepts_plain || pauses_traffic) {
-                return Err(Failure::StreamRefused(Refusal::Protocol));
-            }
             if !can_resume {
-                match send_password(&mut stream, &self.password).await {
-                    Ok(()) => {
-                        return Ok(start_plain(&handle, hit.key, Mode::Client, stream, ())
-                            .with_gate(CallerGate::start(&handle)));
-                    }
-                    Err(_) => continue,
-                }
+                return Err(Failure::StreamRefused(Refusal::Protocol));
             }
             let greeting = async {
                 self.greet(&mut stream, None).await?;

@@ -220,7 +220,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             cx.waker().wake_by_ref();
         }
         self.answer_yamux_ping(cx, now);
-        if self.closing.is_confirmed(&self.delivery) && (self.closing.has_peer_finished || !self.streams.has_hello) {
+        if self.closing.is_confirmed(&self.delivery) && self.closing.has_peer_finished {
             return Poll::Ready(Ok(()));
         }
         let deadline = self.find_deadline(orders, now);
@@ -270,7 +270,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     fn on_signal(&mut self, signal: Signal, now: Instant) {
         match signal {
-            Signal::Ping(value) if self.streams.has_hello && is_lazy(value) => self.lazy_pong = Some(value),
+            Signal::Ping(value) if is_lazy(value) => self.lazy_pong = Some(value),
             Signal::Ping(value) => (self.urgent_pong, self.lazy_pong) = (Some(value), None),
             Signal::Pong(value) => {
                 if self.delivery.on_pong(value, now) {
@@ -279,7 +279,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             }
             Signal::Accepted(stream) => self.streams.on_accepted(stream),
             Signal::Released(stream) => self.streams.on_released(stream, &mut self.delivery),
-            Signal::Notice(Notice::Hello) => self.streams.has_hello = true,
+            Signal::Notice(Notice::Hello) => {}
             Signal::Notice(notice @ (Notice::Closing | Notice::Leaving)) => {
                 self.control.mark_closed_by_peer();
                 self.closing.is_peer_leaving |= notice == Notice::Leaving;
@@ -301,8 +301,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     /// Begins to close if an end wants that, or if nobody uses the connection.
     fn check_closing(&mut self, cx: &mut Context<'_>, orders: Orders, now: Instant) {
         let is_dropped = self.poll_requests(cx).is_ready();
-        // The reader at a released end may take its time for the last bytes.
-        let is_idle = || self.control.count_streams() == 0 && (self.streams.has_hello || !self.streams.has_unsent());
+        let is_idle = || self.control.count_streams() == 0;
         let closes = self.control.is_closed()
             || is_dropped && is_idle()
             || orders.idle_timeout.is_some_and(|timeout| self.idle.poll(cx, &self.clock, timeout, is_idle).is_ready());
@@ -376,8 +375,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         let mut socket = self.socket.lock();
         let ping = self.delivery.take_urgent_ping(now).or_else(|| self.delivery.take_lazy_ping());
-        let signals = self.streams.resets.drain(..).map(Signal::Released);
-        let signals = signals.chain(ping.map(Signal::Ping)).chain(self.urgent_pong.take().map(Signal::Pong));
+        let signals = ping.map(Signal::Ping).into_iter().chain(self.urgent_pong.take().map(Signal::Pong));
         signals.chain(finishes.then_some(Signal::Notice(Notice::Finished))).for_each(|signal| socket.send(signal));
         if let Some(value) = self.lazy_pong.take_if(|_| socket.count_output() > 0) {
             socket.send(Signal::Pong(value));

@@ -106,19 +106,19 @@ impl Listener {
         address: Address,
         options: ListenOptions,
     ) -> Result<Self, Failure> {
-        let listener = Self::bind_port(handle, announcement, address, options.max_connections, false)?;
+        let listener = Self::bind_port(handle, announcement, address, options.max_connections)?;
         listener.port.set_pause(options.pause);
         Ok(listener)
     }
 
-    /// Listens for `neblo connect`, of any release. The caller offers the publication.
+    /// Listens for `neblo connect`. The caller offers the publication.
     ///
     /// # Errors
     ///
     /// The same as for [`Handle::incoming_to`].
     #[doc(hidden)]
     pub fn for_exposed_port(handle: &Handle, announcement: &Announcement, address: Address) -> Result<Self, Failure> {
-        Self::bind_port(handle, announcement, address, MAX_CONNECTIONS, true)
+        Self::bind_port(handle, announcement, address, MAX_CONNECTIONS)
     }
 
     fn bind_port(
@@ -126,10 +126,9 @@ impl Listener {
         announcement: &Announcement,
         address: Address,
         max_connections: u16,
-        accepts_plain: bool,
     ) -> Result<Self, Failure> {
         let (sender, backlog) = mpsc::channel(max_connections.into());
-        let port = Port::bind(handle, announcement, address, accepts_plain, sender)?;
+        let port = Port::bind(handle, announcement, address, sender)?;
         Ok(Self { port, backlog, streams: Mutex::default() })
     }
 

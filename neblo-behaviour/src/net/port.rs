@@ -23,7 +23,7 @@ use super::control::Control;
 use super::greeting::{Message, Password, ResumeToken, check_password, read_token, send_token};
 use super::pause::{Pause, PauseWatch, Policy};
 use super::resumable::StreamSupply;
-use super::start::{start_plain, start_resumable};
+use super::start::start_resumable;
 use crate::protocol::interface::{Announcement, Failure, PublicationId};
 use crate::swarm::open_connections::{Close, CloseOrder};
 use crate::swarm::{AnonymousStream, Handle};
@@ -51,8 +51,6 @@ pub(super) struct Port {
     /// It also notifies the task that pauses when a connection begins or ends.
     policy: watch::Sender<Policy>,
     paused: watch::Sender<Option<Pause>>,
-    /// Whether callers may be of release 0.2.0, which cannot resume.
-    accepts_plain: bool,
     incoming: Mutex<Incoming>,
     state: Mutex<State>,
     /// Ends the task that greets.
@@ -114,7 +112,6 @@ impl Port {
         handle: &Handle,
         announcement: &Announcement,
         address: Address,
-        accepts_plain: bool,
         backlog: mpsc::Sender<Connection>,
     ) -> Result<Arc<Self>, Failure> {
         let (mut ports, id) = (handle.shared.ports.lock(), announcement.id());
@@ -130,7 +127,6 @@ impl Port {
                     id,
                     policy: watch::Sender::default(),
                     paused: watch::Sender::default(),
-                    accepts_plain,
                     incoming,
                     state: Mutex::default(),
                     _running: running,
@@ -177,11 +173,7 @@ impl Port {
         self.paused.send_if_modified(|paused| std::mem::replace(paused, pause) != pause);
         // Open connections resume through the publication.
         self.handle.suspend_offer(&self.announcement, self.id, reason.filter(|_| cuts || state.slots.is_empty()));
-        let slots = || state.slots.values().filter(|_| cuts);
-        // A caller of release 0.2.0 cannot resume.
-        let plain = slots().filter(|slot| slot.supply.is_none()).filter_map(|slot| slot.control.as_ref());
-        plain.for_each(|control| control.close(CloseOrder::Abort));
-        slots().filter_map(|slot| slot.supply.clone()).collect()
+        state.slots.values().filter(|_| cuts).filter_map(|slot| slot.supply.clone()).collect()
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -229,32 +221,24 @@ impl Port {
     }
 
     /// Begins a connection, or refuses it.
-    async fn admit(self: Arc<Self>, mut stream: AnonymousStream, can_resume: bool) -> io::Result<()> {
+    async fn admit(self: Arc<Self>, mut stream: AnonymousStream) -> io::Result<()> {
         let reservation = match self.reserve() {
             Ok(reserved) => reserved,
-            Err(refusal) if can_resume => {
+            Err(refusal) => {
                 drop(self);
                 refusal.send(&mut stream).await?;
                 return stream.close().await;
             }
-            Err(_) => return Ok(()),
         };
         let (token, key) = (reservation.token.clone(), self.address.key());
-        let connection = if can_resume {
-            send_token(&mut stream, Some(&token)).await?;
-            start_resumable(&self.handle, key, Mode::Server, stream, |supply| {
-                self.change_place(&token, |slot| slot.supply = Some(supply.clone()));
-                reservation.hold(supply).boxed()
-            })
-        } else {
-            start_plain(&self.handle, key, Mode::Server, stream, reservation)
-        };
+        send_token(&mut stream, Some(&token)).await?;
+        let connection = start_resumable(&self.handle, key, Mode::Server, stream, |supply| {
+            self.change_place(&token, |slot| slot.supply = Some(supply.clone()));
+            reservation.hold(supply).boxed()
+        });
         self.change_place(&token, |slot| {
             (slot.control, slot.unconfirmed) = (Some(connection.control.clone()), Some(connection))
         });
-        if !can_resume {
-            self.pass_to_listener(&token);
-        }
         // A pause may have begun during the greeting.
         self.policy.send_modify(|_| {});
         Ok(())
@@ -359,11 +343,13 @@ async fn greet(port: Weak<Port>, password: Password, stream: IncomingStream) -> 
         tracing::debug!(target: "neblo", "a caller does not know the password");
         return Ok(());
     }
-    let can_resume = !early.is_empty();
-    let token = if can_resume { read_token(&mut stream).await? } else { None };
-    let is_welcome = |port: &Arc<Port>| (can_resume || port.accepts_plain) && !port.pauses_all_traffic();
-    let Some(port) = port.upgrade().filter(is_welcome) else { return Ok(()) };
-    let Some(token) = token else { return port.admit(stream, can_resume).await };
+    if early.is_empty() {
+        tracing::debug!(target: "neblo", "a caller has opened a plain stream, and no connection");
+        return Ok(());
+    }
+    let token = read_token(&mut stream).await?;
+    let Some(port) = port.upgrade().filter(|port| !port.pauses_all_traffic()) else { return Ok(()) };
+    let Some(token) = token else { return port.admit(stream).await };
     let supply = port.state.lock().slots.get(&token).and_then(|slot| slot.supply.clone());
     drop(port);
     match supply {

@@ -1,15 +1,12 @@
 //! Starts a connection's task in the node.
 
-use std::future::pending;
-
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{AsyncRead, AsyncWrite, FutureExt};
 use yamux::Mode;
 
 use super::connection::Connection;
 use super::driver::Driver;
 use super::resumable::{ResumableStream, StreamSupply};
-use crate::budget::Account;
 use crate::swarm::{AnonymousStream, Handle};
 
 /// Memory of an anonymous stream: its buffers for ciphertext and for one record, in both directions.
@@ -28,31 +25,8 @@ pub(super) fn start_resumable(
 ) -> Connection {
     let account = handle.shared.budget.open_anonymous(key);
     let (stream, streams) = ResumableStream::with_account(stream, &account);
-    spawn(handle, &account, Driver::new_resumable(stream, mode, handle.clock().clone()), supply(streams))
-}
-
-/// Starts a connection with a node of release 0.2.0, which ends with its stream. `beside` is dropped then.
-pub(super) fn start_plain(
-    handle: &Handle,
-    key: [u8; 32],
-    mode: Mode,
-    stream: AnonymousStream,
-    beside: impl Send + 'static,
-) -> Connection {
-    let account = handle.shared.budget.open_anonymous(key);
-    let hold = pending::<()>().map(move |()| drop(beside)).boxed();
-    spawn(handle, &account, Driver::new(stream, mode, account.clone(), handle.clock().clone()), hold)
-}
-
-fn spawn<S>(
-    handle: &Handle,
-    account: &Account,
-    (driver, connection): (Driver<S>, Connection),
-    supplier: Supplier,
-) -> Connection
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+    let (driver, connection) = Driver::new_resumable(stream, mode, handle.clock().clone());
+    let supplier = supply(streams);
     let (node, control) = (&handle.shared.connections, &connection.control);
     control.count_loss_in(node.clone());
     control.order(|orders| orders.resume_timeout = handle.resume_timeout);

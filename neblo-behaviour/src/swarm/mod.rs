@@ -23,6 +23,7 @@
 //! | `address`, `address_policy` | read transport addresses, and make all decisions about them |
 //! | `clock` | is the only source of time and timers |
 //! | `tasks`, `open_connections` | run the background work of [connections](crate::net), and close them when the node leaves |
+//! | `outdated_peers` | remembers the peers that must upgrade |
 //! | `multicast` | connects leaders by gossipsub |
 //!
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
@@ -45,6 +46,7 @@ mod metrics;
 mod multicast;
 mod offers;
 pub(crate) mod open_connections;
+mod outdated_peers;
 pub(crate) mod posts;
 mod proof_of_work;
 mod quic;

@@ -21,6 +21,7 @@ use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
 use crate::swarm::offers::Offers;
 use crate::swarm::open_connections::OpenConnections;
+use crate::swarm::outdated_peers::OutdatedPeers;
 use crate::swarm::posts::{Drafts, PostIndex, UnsavedPosts};
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
@@ -95,6 +96,7 @@ pub(crate) struct Shared {
     /// The places whose data a running migration sends away, by its number. There is at most one for each handler of migrations.
     pub(crate) migrating: Mutex<BTreeMap<u64, AddrRange>>,
     pub(super) offers: Mutex<Offers>,
+    pub(super) outdated_peers: Mutex<OutdatedPeers>,
     /// Wakes the behaviour.
     pub(crate) waker: AtomicWaker,
     /// `None` once the behaviour has ended.
@@ -131,6 +133,7 @@ impl Shared {
             start: config.clock.now(),
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
+            outdated_peers: Mutex::default(),
             migrates_data: AtomicBool::new(false),
             migrating: Mutex::default(),
             offers: Offers::new(config.clock.clone()).into(),

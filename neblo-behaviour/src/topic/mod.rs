@@ -106,7 +106,7 @@ impl Topic {
     /// - [`Invalid`](Failure::Invalid): the payload has more than [`MAX_POST`] bytes.
     /// - [`NoRoom`](Failure::NoRoom): the topic's room for today is used up.
     /// - [`Overloaded`](Failure::Overloaded): the topic gets too many posts a second, or 64 of this node's are under way.
-    /// - [`OldLeader`](Failure::OldLeader), [`ClocksDiffer`](Failure::ClocksDiffer): the leader cannot take it.
+    /// - [`ClocksDiffer`](Failure::ClocksDiffer): the leader has another date.
     /// - All failures of [`Handle::ready`], at the deadline.
     pub async fn post(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Failure> {
         self.send_post(payload.as_ref(), false).await

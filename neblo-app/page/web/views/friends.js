@@ -72,6 +72,7 @@ export function friendsView() {
     isCutOff && addressSection(),
     isRecoveryDue() && recoverySection(),
     state.status.decoder_fault && h('p.warning', {}, words.decoderFault(state.status.decoder_fault)),
+    (state.status.outdated_peers ?? []).map(peer => h('p.warning', {}, words.outdated(peer))),
     skew > CLOCK_TOLERANCE && h('p.warning', {}, words.clock(formatDuration(skew))),
     h('section.picture', { class: 'card' },
       circle(),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::Env;
+use super::{Env, status::describe_outdated};
 use crate::{
     formats::units::human,
     frontend::api::{self, Direction},
@@ -16,7 +16,12 @@ pub(super) struct Peers {}
 
 impl Peers {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
-        let peers: Vec<api::Peer> = env.client()?.get("/v1/peers").await?;
+        let client = env.client()?;
+        let peers: Vec<api::Peer> = client.get("/v1/peers").await?;
+        let status: api::CommandStatus = client.get("/v1/status").await?;
+        for peer in &status.outdated_peers {
+            env.out.say(format_args!("note: {}", describe_outdated(peer)));
+        }
         if peers.is_empty() {
             env.out.say("no peers are connected");
         }

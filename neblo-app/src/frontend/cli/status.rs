@@ -140,6 +140,7 @@ fn describe(status: &api::CommandStatus) -> String {
     text.push_str(&describe_relayed(status.relayed_bytes));
     text.push_str(&describe_decoder(status));
     text.push_str(&describe_clock(status.clock_ahead));
+    text.extend(status.outdated_peers.iter().map(|peer| format!("\nupgrade     {}", describe_outdated(peer))));
     text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     if let Some(trouble) = status.trouble.as_ref().filter(|trouble| !text.contains(*trouble)) {
         text.push_str(&format!("\ntrouble     {trouble}"));
@@ -336,6 +337,7 @@ fn describe_details(status: &api::CommandStatus) -> String {
         text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }
     text.push_str(&describe_clock(status.clock_ahead));
+    text.extend(status.outdated_peers.iter().map(|peer| format!("\nupgrade     {}", describe_outdated(peer))));
     text.push_str(&super::keep::describe_keeping(status.keeping.as_ref()));
     text.push_str(&describe_waits(status));
     let services = status.services;
@@ -370,6 +372,11 @@ fn describe_clock(ahead: i64) -> String {
     let how = if ahead > 0 { "behind" } else { "ahead of" };
     let by = describe_time(off);
     format!("\nclock       this computer's clock is {by} {how} others: correct it")
+}
+
+/// Says that a peer must upgrade.
+pub(super) fn describe_outdated(peer: &str) -> String {
+    format!("{peer} runs a release before 0.2.6, so your node refuses it: ask its user to upgrade")
 }
 
 /// Describes how others reach the node. With `advises`, it also says what the user can do.

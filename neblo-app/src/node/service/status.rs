@@ -128,6 +128,7 @@ impl Service {
             leaders: status.leaders,
             services: self.tunnels.services(),
             clock_ahead: self.node.handle().clock_ahead(),
+            outdated_peers: self.node.handle().list_outdated_peers().iter().map(ToString::to_string).collect(),
             counters: status.counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
         };
         let is_alone = report.ring.as_ref().is_none_or(|ring| ring.successors == 0);

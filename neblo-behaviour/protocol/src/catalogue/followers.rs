@@ -50,14 +50,14 @@ impl<P: Peer> Catalogue<P> {
     /// Lets a peer have all heads while its link lasts. `known` is the hash of those that it has.
     ///
     /// Its request may come before it is on the list. It then gets the heads with its place there.
-    pub(crate) fn add_follower(&mut self, ctx: &mut CatalogueCtx<'_, P>, peer: P, known: Option<Digest>) {
+    pub(super) fn add_follower(&mut self, ctx: &mut CatalogueCtx<'_, P>, peer: P, known: Digest) {
         let leading = self.leading.as_mut().filter(|leading| leading.members.binary_search(&peer).is_ok());
         let gets_answer = leading.is_some_and(|leading| leading.follows.take(ctx.now, peer, 1));
         if gets_answer {
             self.prepare_to_load(ctx);
             self.update_overview(ctx);
             let told = hash_heads(self.shards.values().filter_map(|shard| shard.told.as_ref()));
-            self.send_heads(ctx, peer, Some(told) != known);
+            self.send_heads(ctx, peer, told != known);
         }
         if self.followers.len() < MAX_FOLLOWERS {
             self.followers.insert(peer);

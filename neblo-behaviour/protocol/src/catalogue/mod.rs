@@ -207,7 +207,7 @@ impl<P: Peer> Catalogue<P> {
     pub fn on_message(&mut self, ctx: &mut CatalogueCtx<'_, P>, from: P, message: CatalogueMessage<P>) {
         match message {
             CatalogueMessage::News(news) => self.on_news(ctx, from, *news),
-            CatalogueMessage::Follow(follow) => self.add_follower(ctx, from, Some(follow.heads)),
+            CatalogueMessage::Follow(follow) => self.add_follower(ctx, from, follow.heads),
             CatalogueMessage::Overview(overview) => self.on_overview(ctx, from, overview),
             CatalogueMessage::AskPages(ask) => return self.on_ask_pages(ctx, from, ask.subgroup),
             CatalogueMessage::AskPage(ask) => return self.on_ask_page(ctx, from, ask),

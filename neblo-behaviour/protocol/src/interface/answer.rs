@@ -93,9 +93,6 @@ pub enum Failure {
     /// Topics need a circle. In an open network, anybody could fill them.
     #[error("topics need a circle, with the usual path policy")]
     NoCircle,
-    /// The circle's leader takes no posts.
-    #[error("the circle's leader runs a release without topics: ask its user to upgrade")]
-    OldLeader,
     /// No member that is here holds posts for this node's schedule of batches.
     #[error("no member that is online holds posts for the next batch")]
     NoHolder,
@@ -144,6 +141,9 @@ pub enum Failure {
     /// Exits have got the message, and none has published it in time.
     #[error("the message has not come back from the topic: it may be invalid or a duplicate, or the exits drop it")]
     NotPublished,
+    /// No known peer let this node join, and it has refused some because they run a release before 0.2.6.
+    #[error("known peers run a release before 0.2.6: their users must upgrade")]
+    OutdatedPeers,
 }
 
 impl Failure {
@@ -174,6 +174,7 @@ impl Failure {
             | Self::NoRoute
             | Self::NoPath
             | Self::NoBootstrap
+            | Self::OutdatedPeers
             | Self::TooWeak { .. }
             | Self::TooFew { .. }
             | Self::CircleFull
@@ -182,7 +183,7 @@ impl Failure {
             Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
                 (ErrorKind::PermissionDenied, false)
             }
-            Self::NoReceiver | Self::NoCircle | Self::NoCatalogue | Self::OldLeader => (ErrorKind::Unsupported, false),
+            Self::NoReceiver | Self::NoCircle | Self::NoCatalogue => (ErrorKind::Unsupported, false),
             Self::Invalid(_) => (ErrorKind::InvalidInput, false),
             Self::StreamRefused(Refusal::Protocol) | Self::ClocksDiffer => (ErrorKind::InvalidData, false),
             Self::AlreadySubscribed => (ErrorKind::AlreadyExists, false),

@@ -55,6 +55,12 @@ impl<P: Peer> Node<P> {
         self.subgroups.admits(peer)
     }
 
+    /// Returns whether this node is in a circle, and knows a valid pass of the peer.
+    #[doc(hidden)]
+    pub fn has_pass(&self, peer: P) -> bool {
+        self.config.circle.is_some() && self.admits(peer)
+    }
+
     /// Returns the frame if the parts may have it now. Otherwise, it waits for its sender's pass.
     pub(super) fn admit(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) -> Option<Frame<P>> {
         if self.config.circle.is_none() {

@@ -27,8 +27,6 @@ pub enum Input<P> {
         /// When the last bytes arrived, never later than this input.
         at: Time,
     },
-    /// A connection opened to a peer that does not number its links. For all others, send [`LinkBegan`](Self::LinkBegan).
-    Connected(P),
     /// A link to a peer has begun (design D46).
     LinkBegan(P),
     /// A link has ended, but the peer may be alive. It has given this node up, or a frame was lost.

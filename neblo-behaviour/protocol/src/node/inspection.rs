@@ -4,10 +4,10 @@ use super::Node;
 use crate::context::Peer;
 
 impl<P: Peer> Node<P> {
-    /// Returns whether this node has a link to a peer that numbers its links.
+    /// Returns whether this node has a link to a peer.
     #[doc(hidden)]
     pub fn has_link(&self, peer: P) -> bool {
-        self.unnumbered_links.is_numbered(peer)
+        self.linked_peers.contains(&peer)
     }
 
     /// Lists the peers that have said that they serve without hiding.

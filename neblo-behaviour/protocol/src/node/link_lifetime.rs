@@ -26,6 +26,7 @@ impl<P: Peer> Node<P> {
     ///
     /// Members of a circle compare their removals once the peer has shown its pass.
     pub(super) fn begin_link(&mut self, step: &mut Step<'_, P>, peer: P) {
+        self.linked_peers.insert(peer);
         self.fingers.end_back_offs(step.now, Some(peer));
         self.links.on_connected(step.now, peer);
         self.paths.end_detour_to(peer);
@@ -53,7 +54,6 @@ impl<P: Peer> Node<P> {
     /// Ends everything that this node keeps for a peer. No other place forgets one.
     pub(super) fn end_link(&mut self, step: &mut Step<'_, P>, peer: P, end: LinkEnd) {
         let is_held = self.find_use(peer).is_some();
-        self.remember_for_unnumbered(peer);
         self.end_watch(step, peer, end);
         part!(self, step, keyless | ctx | self.messaging.on_peer_dead(ctx, peer));
         if let LinkEnd::DialFailed(failure) = end {
@@ -91,7 +91,7 @@ impl<P: Peer> Node<P> {
         self.obstacles.forget_link(peer);
         self.forget_open_server(peer);
         self.links.forget_transport(peer);
-        self.unnumbered_links.set_numbered(peer, false);
+        self.linked_peers.remove(&peer);
     }
 
     /// Handles the close of a peer's last connection. If this node held it and used it lately, the peer counts as dead.

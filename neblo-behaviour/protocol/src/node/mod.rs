@@ -36,7 +36,7 @@
 //! | learns which members it reaches directly | `connectivity` |
 //! | holds the connections that it needs | `connections` |
 //! | does without the peers that limits or bans keep from it | `obstacles` |
-//! | begins and ends all state for a peer | `link_lifetime`; for peers of earlier releases, `unnumbered_links` |
+//! | begins and ends all state for a peer | `link_lifetime` |
 //! | shows its state | `status`, `log` |
 
 mod admission;
@@ -68,7 +68,6 @@ mod sink;
 mod status;
 mod subscription;
 mod topics;
-mod unnumbered_links;
 mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -118,7 +117,6 @@ pub use ring_port::{FingerAsk, Locate, RegenerateAsk, RingRequest};
 use sink::PartEvent;
 pub use sink::Timer;
 use subscription::Subscription;
-use unnumbered_links::UnnumberedLinks;
 use upkeep::Upkeep;
 
 /// The port for locating owners and fingers.
@@ -279,7 +277,8 @@ pub struct Node<P: Peer> {
     /// The connections that the parts need.
     connections: Connections<P>,
     obstacles: Obstacles<P>,
-    unnumbered_links: UnnumberedLinks<P>,
+    /// The peers to which this node has a link.
+    linked_peers: BTreeSet<P>,
     /// The handlers that the application has set.
     handlers: Handlers,
     /// Requests without a response so far.
@@ -358,7 +357,7 @@ impl<P: Peer> Node<P> {
 
             connections: Connections::default(),
             obstacles: Obstacles::default(),
-            unnumbered_links: UnnumberedLinks::default(),
+            linked_peers: BTreeSet::new(),
             handlers: Handlers::default(),
             open_requests: BTreeMap::new(),
             now: Time(0),
@@ -376,7 +375,6 @@ impl<P: Peer> Node<P> {
     /// `now` must never go back. `unix` is the time in seconds since 1970.
     pub fn process(&mut self, now: Time, unix: u64, rng: &mut dyn Rng, input: Input<P>, out: &mut Vec<Output<P>>) {
         self.now = now;
-        let earlier_outputs = out.len();
         let mut step = Step { now, unix, rng, out };
         let step = &mut step;
         match input {
@@ -384,11 +382,7 @@ impl<P: Peer> Node<P> {
             Input::Expired(timer) => self.on_timer(step, timer),
             Input::Late(late) => self.on_late(step, late),
             Input::Heard { from, at } => self.links.record_traffic(at, from),
-            Input::Connected(peer) => self.on_unnumbered_connection(step, peer),
-            Input::LinkBegan(peer) => {
-                self.unnumbered_links.set_numbered(peer, true);
-                self.begin_link(step, peer);
-            }
+            Input::LinkBegan(peer) => self.begin_link(step, peer),
             Input::LinkReset(peer) => self.end_link(step, peer, LinkEnd::Reset),
             Input::Route { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
@@ -405,10 +399,7 @@ impl<P: Peer> Node<P> {
             }
             Input::Disconnected(peer) => self.on_disconnected(step, peer),
             Input::Restarted(peer) => self.end_link(step, peer, LinkEnd::Dead),
-            Input::ConnectionLost(peer) => {
-                part!(self, step, keyless | ctx | self.links.suspect(ctx, peer));
-                self.repeat_for_unnumbered(step, peer);
-            }
+            Input::ConnectionLost(peer) => part!(self, step, keyless | ctx | self.links.suspect(ctx, peer)),
             Input::Unreachable(peer) => self.end_link(step, peer, LinkEnd::DialFailed(DialFailure::Unreachable)),
             Input::NoRoom(peer) => self.end_link(step, peer, LinkEnd::DialFailed(DialFailure::NoRoom)),
             Input::Obstacle { peer, obstacle } => self.on_obstacle(step, peer, obstacle),
@@ -456,7 +447,6 @@ impl<P: Peer> Node<P> {
         self.end_wait_for_guest_place(step);
         self.pass_events(step);
         self.watch_leaders(step);
-        self.unnumbered_links.remember_reported_breaks(step.out.get(earlier_outputs..).unwrap_or_default());
     }
 
     fn on_frame(&mut self, step: &mut Step<'_, P>, from: P, frame: Frame<P>) {

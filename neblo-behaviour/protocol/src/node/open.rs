@@ -68,8 +68,8 @@ impl<P: Peer> Node<P> {
         let was_member = |peer: &P| before.binary_search(peer).is_ok();
         let is_member = |peer: &P| self.fellow_members.binary_search(peer).is_ok();
         if self.open_servers.iter().any(|server| was_member(server) != is_member(server)) {
-            let has_link = |peer: &P| self.unnumbered_links.is_numbered(*peer);
-            self.open_servers.retain(|server| is_member(server) || !was_member(server) || has_link(server));
+            self.open_servers
+                .retain(|server| is_member(server) || !was_member(server) || self.linked_peers.contains(server));
             self.avoid_first_relays(step);
         }
     }

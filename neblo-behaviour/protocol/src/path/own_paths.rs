@@ -243,11 +243,6 @@ impl<P: Peer> Paths<P> {
         }
     }
 
-    /// Returns whether the path for a purpose is ready, and has this first relay.
-    pub fn leads_over(&self, purpose: Purpose, first: P) -> bool {
-        self.own.get(purpose).is_some_and(|path| path.is_ready() && path.goes_through(first))
-    }
-
     /// Returns whether the first relay of the ready path for a purpose is this member, or another node of its user.
     pub(crate) fn is_watched_by(&self, purpose: Purpose, member: P) -> bool {
         let first = self.own.get(purpose).filter(|path| path.is_ready()).and_then(OwnPath::first_relay);

@@ -5,7 +5,6 @@
 //! ```
 //!
 //! Each side pulls, with one request at a time, and remembers how far it has read. So a new entry costs the same in a log of any length.
-//! Under a leader of an earlier release, members take each other as partners.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,7 +16,7 @@ use super::{TopicCtx, TopicEvent, TopicTimer, Topics};
 use crate::backoff::Backoff;
 use crate::circle::Party;
 use crate::codec::{Blob, List};
-use crate::context::{Peer, Time, below};
+use crate::context::{Peer, Time};
 use crate::interface::{Event, Failure, MAX_HOLDERS};
 use crate::rate::{Limit, Rates};
 
@@ -25,8 +24,6 @@ use crate::rate::{Limit, Rates};
 const GREETING_PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(600) };
 /// Time for the answer to a greeting after a reconnection. The pauses above follow it.
 const GREET_AGAIN_AFTER: Duration = Duration::from_secs(2);
-/// A leader that has ignored so many greetings runs an earlier release. They take 16 s.
-const MAX_UNANSWERED_GREETINGS: u32 = 6;
 /// Collects new entries, so that one summary covers many.
 const NOTIFY_AFTER: Duration = Duration::from_millis(100);
 /// Pauses before a request is repeated. The first lets a full answer cross a slow line.
@@ -37,7 +34,7 @@ const MAX_ANSWER: usize = 64 * 1024;
 const SERVED_BYTES: Limit = Limit { per_second: 4 << 20, burst: 16 << 20 };
 /// Each request counts with at least so many bytes.
 const REQUEST_COST: usize = 16 * 1024;
-/// Time that a new leader waits for its members' greetings before it counts as caught up. Those of earlier releases send none.
+/// Time that a new leader waits for its members' greetings before it counts as caught up.
 const GREETINGS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time that it waits for their entries. One member must not keep all others behind.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -95,7 +92,6 @@ impl<P: Peer> Topics<P> {
     pub(super) fn find_leader(&self) -> Result<P, Failure> {
         match self.leader {
             Some(leader) if self.leads() || self.replication.partners.contains_key(&leader) => Ok(leader),
-            Some(_) if self.replication.unanswered_greetings > MAX_UNANSWERED_GREETINGS => Err(Failure::OldLeader),
             _ => Err(Failure::NoPath),
         }
     }
@@ -227,12 +223,6 @@ impl<P: Peer> Topics<P> {
         let unanswered = self.replication.unanswered_greetings;
         self.replication.unanswered_greetings = unanswered.saturating_add(1);
         self.timers.set(ctx, GREETING_PAUSE.after(unanswered), TopicTimer::Greet);
-        if self.find_leader() == Err(Failure::OldLeader) {
-            let others: Vec<_> = self.members.keys().filter(|peer| ![self.me, leader].contains(peer)).collect();
-            if let Some(&&other) = others.get(below(ctx.rng, others.len())) {
-                self.send_summary(ctx, other, true);
-            }
-        }
     }
 
     pub(super) fn send_summary(&mut self, ctx: &mut TopicCtx<'_, P>, to: P, asks: bool) {
@@ -266,10 +256,9 @@ impl<P: Peer> Topics<P> {
     pub(super) fn on_summary(&mut self, ctx: &mut TopicCtx<'_, P>, from: P, summary: &Summary) {
         let is_leader = self.leader == Some(from);
         if is_leader {
-            self.replication.partners.retain(|peer, _| *peer == from);
             self.replication.unanswered_greetings = 0;
             self.timers.set(ctx, GREETING_PAUSE.longest, TopicTimer::Greet);
-        } else if !self.leads() && self.find_leader() != Err(Failure::OldLeader) {
+        } else if !self.leads() {
             return;
         }
         // Only the leader speaks for others.

@@ -36,14 +36,3 @@ fn a_stream_does_not_wait_for_the_answer_to_its_requester() {
         assert_eq!(links, 13 - up - down, "seed {seed}");
     }
 }
-
-/// The answer crosses three more links to the requester, and the stream the same three back.
-#[test]
-fn over_relays_of_release_0_1_a_stream_follows_the_answer() {
-    for seed in seeds(2_104..2_108) {
-        let mut sim = start_ready_network(seed, 18, 6);
-        sim.ignore_early_streams();
-        let (links, [up, down]) = count_links(seed, sim);
-        assert_eq!(links, 19 - 3 * up - down, "seed {seed}");
-    }
-}

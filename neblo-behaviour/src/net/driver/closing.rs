@@ -1,7 +1,6 @@
 //! The steps in which both ends close a connection.
 //!
 //! Each end says `Closing`, sends its last bytes, pings, and says `Finished`. It is done once it has the pong and the other's `Finished`.
-//! A released end says nothing, so its pong is enough.
 
 use std::time::{Duration, Instant};
 

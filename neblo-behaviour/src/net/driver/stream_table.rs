@@ -33,10 +33,6 @@ pub(super) struct StreamTable {
     /// The position after the last byte of those streams that have left the table before the other end dropped them.
     removed_position: u64,
     has_refusal: bool,
-    /// Whether the other end has said hello. Ends of release 0.2.3 and earlier do not.
-    pub(super) has_hello: bool,
-    /// Streams that such an end must stop writing to.
-    pub(super) resets: Vec<u32>,
     /// Bytes that Yamux has taken from all streams.
     pub(super) payload: u64,
 }
@@ -87,11 +83,7 @@ impl StreamTable {
             delivery.request_confirmation(entry.position);
             if entry.is_outbound {
                 entry.is_lingering = entry.is_lingering || entry.stream.send_fin();
-                // A released end takes the FIN for a half-close, and writes on.
-                if self.has_hello || !entry.is_lingering || !entry.stream.discard_input() {
-                    return;
-                }
-                self.resets.push(id);
+                return;
             }
             self.removed_position = self.removed_position.max(entry.position);
         }

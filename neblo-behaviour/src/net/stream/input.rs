@@ -71,12 +71,9 @@ impl Input {
         }
     }
 
-    /// Drops all data that has arrived. Returns whether there was any.
-    pub(super) fn discard(&mut self, raw: &mut MultiplexedStream, cx: &mut Context<'_>) -> bool {
-        let (mut has_read, mut buffer) = (false, [0; MAX_CHUNK]);
-        while let Poll::Ready(Ok(1..)) = self.poll_read(raw, cx, &mut buffer) {
-            has_read = true;
-        }
-        has_read
+    /// Drops all data that has arrived.
+    pub(super) fn discard(&mut self, raw: &mut MultiplexedStream, cx: &mut Context<'_>) {
+        let mut buffer = [0; MAX_CHUNK];
+        while let Poll::Ready(Ok(1..)) = self.poll_read(raw, cx, &mut buffer) {}
     }
 }

@@ -240,7 +240,7 @@ impl SharedStream {
                 self.driver.wake_by_ref();
             }
             // The other end may have dropped the stream too, and wait for its own window.
-            Poll::Pending if state.permit.is_none() => _ = state.input.discard(raw, cx),
+            Poll::Pending if state.permit.is_none() => state.input.discard(raw, cx),
             // After an error, the driver learns that the stream is released, or that the connection has ended.
             _ => {}
         }
@@ -251,12 +251,6 @@ impl SharedStream {
     pub(in crate::net) fn send_fin(&self) -> bool {
         let cx = &mut Context::from_waker(&self.driver);
         self.state.lock().raw.as_mut().is_none_or(|raw| Pin::new(raw).poll_close(cx).is_ready())
-    }
-
-    /// Returns whether there was any input.
-    pub(in crate::net) fn discard_input(&self) -> bool {
-        let State { raw, input, .. } = &mut *self.state.lock();
-        raw.as_mut().is_some_and(|raw| input.discard(raw, &mut Context::from_waker(&self.driver)))
     }
 
     /// Drops the Yamux stream, which tells the other end.

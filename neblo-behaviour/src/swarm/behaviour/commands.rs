@@ -206,7 +206,7 @@ impl Behaviour {
         }
         match (self.pending.remove(&token), answer) {
             (Some(pending), Answer::Failed(Failure::NoBootstrap)) => {
-                self.fail(pending, self.guest.setup.find_likely_fault().unwrap_or(Failure::NoBootstrap));
+                self.fail(pending, self.explain_failed_join());
             }
             (Some(pending), Answer::Failed(failure)) => self.fail(pending, failure),
             (Some(Pending::Once(reply)), Answer::Details(mut details)) => {
@@ -224,6 +224,15 @@ impl Behaviour {
                     self.shared.waker.wake();
                 }
             }
+        }
+    }
+
+    /// Returns why no known peer has let this node join.
+    fn explain_failed_join(&self) -> Failure {
+        match self.guest.setup.find_likely_fault() {
+            Some(fault) => fault,
+            None if self.handle.list_outdated_peers().is_empty() => Failure::NoBootstrap,
+            None => Failure::OutdatedPeers,
         }
     }
 

@@ -43,6 +43,9 @@ impl Behaviour {
         }
         let state = self.find_or_add_peer(to.peer);
         if state.kind == PeerKind::Foreign {
+            if state.is_outdated {
+                self.shared.outdated_peers.lock().record(self.timers.now(), to.peer);
+            }
             self.unreachable.insert(to.peer);
             return false;
         }
@@ -266,6 +269,7 @@ mod tests {
         let mut node = Behaviour::new(&Keypair::generate_ed25519(), Config::default());
         let (peer, address) = (PeerId::random(), "/ip4/5.6.7.8/tcp/1".parse::<Multiaddr>().unwrap());
         let mut hello = node.greeting.clone();
+        hello.link = Some(1);
         hello.addresses = Contact::new(peer, vec![address.to_vec()]).addresses;
         for (connection, is_circuit) in [(1, false), (2, true)] {
             let connection = ConnectionId::new_unchecked(connection);

@@ -47,8 +47,7 @@ pub(super) enum HelloKind {
 /// The peer's side of a link, from its first `Hello`.
 #[derive(Debug)]
 struct Remote {
-    /// `None` for a release that does not number its links.
-    number: Option<u64>,
+    number: u64,
     /// The frames that it had sent before its newest lanes.
     newest_start: u64,
     /// Those that have arrived on its newest lanes.
@@ -95,15 +94,10 @@ impl Link {
         self.remote.is_some()
     }
 
-    /// Returns whether the peer learns of this link's end only when its connections close.
-    pub(super) fn is_unnumbered(&self) -> bool {
-        self.remote.as_ref().is_some_and(|remote| remote.number.is_none())
-    }
-
     /// Writes the link's numbers into a `Hello`.
     pub(super) fn fill_in(&self, hello: &mut Hello) {
         hello.link = Some(self.number);
-        hello.peer_link = self.remote.as_ref().and_then(|remote| remote.number);
+        hello.peer_link = self.remote.as_ref().map(|remote| remote.number);
         hello.sent = Some(self.sent).filter(|sent| *sent > 0);
     }
 
@@ -114,23 +108,23 @@ impl Link {
         std::mem::replace(&mut self.lanes, lanes)
     }
 
-    pub(super) fn classify(&self, hello: &Hello) -> HelloKind {
-        let known = self.remote.as_ref().map_or(hello.link, |remote| remote.number);
-        if hello.peer_link.is_some_and(|number| number != self.number) || hello.link < known {
+    /// Classifies a `Hello` by its two numbers: the one of its sender, and the one that it names for this end.
+    pub(super) fn classify(&self, number: u64, named: Option<u64>) -> HelloKind {
+        let known = self.remote.as_ref().map_or(number, |remote| remote.number);
+        if named.is_some_and(|named| named != self.number) || number < known {
             HelloKind::Stale
-        } else if hello.link > known {
+        } else if number > known {
             HelloKind::Next
         } else {
             HelloKind::Current
         }
     }
 
-    /// Takes a `Hello` of this link. Returns the start of its lane: the number of frames that came before it.
-    pub(super) fn accept(&mut self, now: Time, hello: &Hello) -> u64 {
+    /// Takes a `Hello` of this link. `start` is the number of frames that came before its lane.
+    pub(super) fn accept(&mut self, now: Time, number: u64, start: u64) {
         self.greeted_at = None;
-        let first = Remote { number: hello.link, newest_start: 0, on_newest: 0, missing: 0, missing_since: now };
+        let first = Remote { number, newest_start: 0, on_newest: 0, missing: 0, missing_since: now };
         let remote = self.remote.get_or_insert(first);
-        let start = hello.sent.unwrap_or(0);
         if start > remote.newest_start {
             let of_former_lanes = start - remote.newest_start;
             remote.missing = remote.missing.saturating_add(of_former_lanes.saturating_sub(remote.on_newest));
@@ -138,7 +132,6 @@ impl Link {
             remote.newest_start = start;
             remote.on_newest = 0;
         }
-        start
     }
 
     /// Counts a frame of the lane with this start.
@@ -168,23 +161,19 @@ impl Link {
 mod tests {
     use super::*;
 
-    fn hello(link: Option<u64>, peer_link: Option<u64>, sent: u64) -> Hello {
-        Hello { link, peer_link, sent: Some(sent), ..Hello::default() }
-    }
-
     #[test]
     fn only_a_higher_number_begins_the_next_link() {
         let mut link = Link::new(100);
-        assert_eq!(link.classify(&hello(Some(7), Some(99), 0)), HelloKind::Stale);
-        assert_eq!(link.classify(&hello(Some(7), None, 0)), HelloKind::Current);
-        link.accept(Time(0), &hello(Some(7), None, 0));
+        assert_eq!(link.classify(7, Some(99)), HelloKind::Stale);
+        assert_eq!(link.classify(7, None), HelloKind::Current);
+        link.accept(Time(0), 7, 0);
         for (number, ours, kind) in [
             (7, Some(100), HelloKind::Current),
             (6, None, HelloKind::Stale),
             (8, Some(99), HelloKind::Stale),
             (8, None, HelloKind::Next),
         ] {
-            assert_eq!(link.classify(&hello(Some(number), ours, 0)), kind, "{number} {ours:?}");
+            assert_eq!(link.classify(number, ours), kind, "{number} {ours:?}");
         }
     }
 
@@ -192,15 +181,16 @@ mod tests {
     fn frames_of_a_former_connection_may_come_late_but_must_come() {
         let at = |seconds| Time(0) + Duration::from_secs(seconds);
         let mut link = Link::new(100);
-        let former = link.accept(at(0), &hello(Some(7), None, 0));
+        let [former, newest] = [0, 3];
+        link.accept(at(0), 7, former);
         link.count_frame(at(0), former);
-        let newest = link.accept(at(1), &hello(Some(7), Some(100), 3));
+        link.accept(at(1), 7, newest);
         link.count_frame(at(1), newest);
         link.count_frame(at(4), former);
         assert!(link.misses_frames() && !link.has_lost_frames(at(9), Duration::ZERO));
         assert!(link.has_lost_frames(at(10), Duration::ZERO));
         link.count_frame(at(10), former);
-        link.accept(at(11), &hello(Some(7), Some(100), 4));
+        link.accept(at(11), 7, 4);
         assert!(!link.misses_frames());
     }
 }

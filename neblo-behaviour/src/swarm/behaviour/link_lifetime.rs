@@ -51,7 +51,6 @@ fn find_ended_peer(input: &Input<PeerId>) -> Option<PeerId> {
 fn is_from_link(input: &Input<PeerId>, peer: PeerId) -> bool {
     match input {
         Input::Received { from, .. }
-        | Input::Connected(from)
         | Input::LinkBegan(from)
         | Input::Route { peer: from, .. }
         | Input::KeepAlive { peer: from, .. } => *from == peer,
@@ -73,13 +72,18 @@ impl Behaviour {
             self.watchers.is_stale = true;
             return self.on_foreign(peer, connection);
         }
+        let Some(number) = hello.link else {
+            carrier.order(Job::CloseReader(reader));
+            return self.refuse_outdated(peer, connection);
+        };
         self.guest.circuits.on_hello(carrier, hello);
+        self.shared.outdated_peers.lock().forget(peer);
         self.record_clock(peer, connection, hello);
         if hello.features & Hello::TWIN != 0 {
             self.on_duplicate_reported(peer);
         }
         let is_of_present_process = self.check_incarnation(peer, connection, hello.incarnation);
-        let classify = |state: &PeerState| state.link.classify(hello);
+        let classify = |state: &PeerState| state.link.classify(number, hello.peer_link);
         if is_of_present_process && self.peers.get(&peer).map(classify) == Some(HelloKind::Next) {
             tracing::debug!("a peer has begun another link");
             self.end_link(peer, LinkEnd::Reset);
@@ -87,12 +91,25 @@ impl Behaviour {
         }
         let Some(state) = self.peers.get(&peer) else { return };
         if is_of_present_process && classify(state) == HelloKind::Current {
-            self.accept_lane(peer, connection, reader, hello);
+            self.accept_lane(peer, connection, reader, number, hello);
             self.dial_back(peer, connection, hello);
         } else if let Some(mailbox) = state.mailbox(connection) {
             // The peer ends its link when it notices this.
             mailbox.order(Job::CloseReader(reader));
         }
+    }
+
+    /// Refuses a peer whose `Hello` has no number for its link. Every release before 0.2.6 sends such a one, and no later one does.
+    ///
+    /// The peer then counts as one that does not speak NEBLO. So no other code meets these releases.
+    fn refuse_outdated(&mut self, peer: PeerId, connection: ConnectionId) {
+        tracing::debug!(%peer, "a peer runs a release before 0.2.6");
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        state.is_outdated = true;
+        if state.is_requested || self.node.has_pass(peer) {
+            self.shared.outdated_peers.lock().record(self.timers.now(), peer);
+        }
+        self.on_foreign(peer, connection);
     }
 
     /// Ends everything of a peer's former process, if it has restarted. Returns false if this Hello comes from the former one.
@@ -147,22 +164,18 @@ impl Behaviour {
     }
 
     /// Makes a peer's lane part of the present link. The first one establishes that.
-    fn accept_lane(&mut self, peer: PeerId, id: ConnectionId, reader: ReaderId, hello: &Hello) {
+    fn accept_lane(&mut self, peer: PeerId, id: ConnectionId, reader: ReaderId, number: u64, hello: &Hello) {
         let now = self.timers.now();
         let Some(state) = self.peers.get_mut(&peer) else { return };
         let Some(connection) = state.connections.get_mut(&id) else { return };
         let is_new_link = !state.link.is_established();
-        let is_first_lane = connection.readers.is_empty();
-        let start = state.link.accept(now, hello);
+        let start = hello.sent.unwrap_or(0);
+        state.link.accept(now, number, start);
         connection.readers.retain(|(former, _)| former.lane != reader.lane);
         connection.readers.push((reader, start));
         state.peer_frame_connection = Some(id);
-        if state.link.is_unnumbered() && is_first_lane {
-            self.inputs.push_back(Input::Connected(peer));
-        } else if is_new_link {
-            self.inputs.push_back(Input::LinkBegan(peer));
-        }
         if is_new_link {
+            self.inputs.push_back(Input::LinkBegan(peer));
             self.inputs.extend(connection.public_address.clone().map(|address| Input::Remote { peer, address }));
             if self.addresses.circuit_relays().contains(&peer) {
                 self.watch_circuit_relays();
@@ -229,10 +242,6 @@ impl Behaviour {
         let reason = if is_full { Refusal::Full } else { Refusal::Unreachable };
         for (_, request) in waiting {
             self.fail_request(request, reason);
-        }
-        if link.is_unnumbered() && end == LinkEnd::Reset && self.closes_connections {
-            // Nothing else tells this peer.
-            self.retire_connections(peer);
         }
         self.remove_if_unused(peer);
     }

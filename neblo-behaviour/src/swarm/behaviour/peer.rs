@@ -155,6 +155,8 @@ pub(in crate::swarm) struct PeerState {
     /// All connections except those we are closing, ordered by age.
     pub(super) connections: BTreeMap<ConnectionId, Connection>,
     pub(super) kind: PeerKind,
+    /// It has said Hello as a release before 0.2.6 does. That is then why it is foreign.
+    pub(super) is_outdated: bool,
     /// How often the peer has closed our lane without ever saying Hello.
     pub(super) unanswered_hellos: u8,
     /// The connection that carries our frames.
@@ -195,6 +197,7 @@ impl PeerState {
             link,
             connections: BTreeMap::new(),
             kind: PeerKind::Unknown,
+            is_outdated: false,
             unanswered_hellos: 0,
             frame_connection: None,
             peer_frame_connection: None,

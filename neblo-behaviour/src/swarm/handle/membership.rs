@@ -41,6 +41,7 @@ impl Handle {
     /// # Errors
     ///
     /// - [`NoBootstrap`](Failure::NoBootstrap): no known peer let this node join.
+    /// - [`OutdatedPeers`](Failure::OutdatedPeers): the same, and some of them [must upgrade](Self::list_outdated_peers).
     /// - [`AlreadySubscribed`](Failure::AlreadySubscribed): the node has joined, or is joining.
     /// - [`Left`](Failure::Left): the program called [`leave`](Self::leave) meanwhile.
     /// - [`Invalid`](Failure::Invalid): an address names no peer, or the node cannot work in this swarm. The text says why.

@@ -79,6 +79,13 @@ impl Handle {
         self.shared.clock_ahead.load(Ordering::Relaxed)
     }
 
+    /// Lists the peers that must upgrade. This node has refused them within the last hour, because they run a release before 0.2.6.
+    ///
+    /// It lists only peers that this node has asked for a link, and members of its circle. Any stranger could claim such a release.
+    pub fn list_outdated_peers(&self) -> Vec<PeerId> {
+        self.shared.outdated_peers.lock().list(self.shared.now())
+    }
+
     /// Returns how many bytes a second this node relays at most now, or `None` without a limit. The node measures its line, and gives
     /// relaying a part of it.
     pub fn relay_rate(&self) -> Option<u64> {

@@ -152,16 +152,49 @@ fn a_peer_that_breaks_the_protocol_keeps_its_connection_but_no_link() {
     });
 }
 
+/// Returns the `Hello` of a release before 0.2.6.
+fn write_outdated_hello() -> bytes::Bytes {
+    let hello = Hello { versions: Hello::VERSION_1, max_frame: 1 << 16, ..Hello::default() };
+    Frame::<PeerId>::Hello(hello).to_bytes().into()
+}
+
 #[test]
-fn a_peer_of_an_earlier_release_is_reported_as_one() {
+fn an_outdated_stranger_gets_no_link_and_is_listed_only_once_the_node_wants_one() {
     neblo_testing::run(async |net| {
         let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];
         let peers: Vec<_> = nodes.iter().map(contact).collect();
-        let hello = Hello { versions: Hello::VERSION_1, max_frame: 1 << 16, ..Hello::default() };
-        nodes[0].behaviour_mut().first_frame = Some(Frame::<PeerId>::Hello(hello).to_bytes().into());
+        nodes[0].behaviour_mut().first_frame = Some(write_outdated_hello());
         send(&mut nodes[0], &peers[1], Lane::Urgent, nudge());
-        run(&mut nodes, |nodes| count_nudges(&mut nodes[1]) == 1).await;
-        assert!(inputs(&mut nodes[1]).iter().any(|input| matches!(input, Input::Connected(_))));
+        run(&mut nodes, |nodes| inputs(&mut nodes[0]).iter().any(|input| matches!(input, Input::Unreachable(_)))).await;
         assert_eq!(count_links(&mut nodes[1], peers[0].peer), 0);
+        assert_eq!(count_nudges(&mut nodes[1]), 0);
+        assert_eq!(nodes[1].behaviour().handle().list_outdated_peers(), []);
+
+        send(&mut nodes[1], &peers[0], Lane::Urgent, nudge());
+        assert_eq!(nodes[1].behaviour().handle().list_outdated_peers(), [peers[0].peer]);
+    });
+}
+
+#[test]
+fn a_join_names_an_outdated_peer_until_that_has_upgraded() {
+    neblo_testing::run(async |net| {
+        let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];
+        for node in &mut nodes {
+            node.behaviour_mut().recorded_inputs = None;
+        }
+        nodes[0].behaviour_mut().first_frame = Some(write_outdated_hello());
+        let outdated = contact(&nodes[0]);
+        let address = Multiaddr::try_from(outdated.addresses().next().unwrap().to_vec()).unwrap();
+        let known = vec![address.with_p2p(outdated.peer).unwrap()];
+        let [founder, newcomer] = [0, 1].map(|node| nodes[node].behaviour().handle());
+        while_running(&mut nodes, founder.subscribe(Vec::new())).await.unwrap();
+        let joined = while_running(&mut nodes, newcomer.subscribe(known)).await;
+        assert_eq!(joined, Err(crate::Failure::OutdatedPeers));
+        assert_eq!(newcomer.list_outdated_peers(), [outdated.peer]);
+
+        nodes[0].behaviour_mut().first_frame = None;
+        let newcomer_contact = contact(&nodes[1]);
+        send(&mut nodes[0], &newcomer_contact, Lane::Urgent, probe(1));
+        run(&mut nodes, |_| newcomer.list_outdated_peers().is_empty()).await;
     });
 }

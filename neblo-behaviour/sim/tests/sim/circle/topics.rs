@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use neblo_protocol::interface::{BatchSchedule, Failure, Purpose, TopicEntry};
+use neblo_protocol::interface::{BatchSchedule, Purpose, TopicEntry};
 use neblo_protocol::leader_rpc::SEALED_SIZES;
 use neblo_protocol::node::{Frame, Input};
 use neblo_protocol::path::PathMessage;
@@ -87,24 +87,6 @@ fn each_post_takes_a_path_of_its_own() {
     let ends: BTreeSet<_> = hops.borrow().iter().filter(|hop| hop.to == 0).map(|hop| (hop.from, hop.path_id)).collect();
     let last_relays: BTreeSet<_> = ends.iter().map(|(last_relay, _)| *last_relay).collect();
     assert_eq!((ends.len(), last_relays), (40, (1..6).collect()));
-}
-
-#[test]
-fn members_of_an_earlier_release_relay_posts_and_under_such_a_leader_the_others_still_read() {
-    let mut friends = Friends::gather(7_001, 6, Config::default());
-    friends.sim.filter_frames(|sent| !(1..4).contains(&sent.to) || !matches!(sent.frame, Frame::Topics(_)));
-    friends.start_topics(0..1);
-    friends.start_topics(4..5);
-    friends.sim.run(Duration::from_secs(30));
-    assert!(matches!(friends.post(4, "note", None), Some(Answer::Submitted(_))));
-
-    friends.sim.kill(0);
-    friends.wait_until_together(&[1, 2, 3, 4, 5], 120);
-    assert!(leader_of(&friends.sim, 4).is_some_and(|leader| leader < 4));
-    friends.start_topics(5..6);
-    assert!(matches!(friends.post(4, "another", None), Some(Answer::Failed(Failure::OldLeader))));
-    friends.sim.run(Duration::from_secs(3_600));
-    assert!(friends.has_post(5, "note"));
 }
 
 #[test]
@@ -225,7 +207,7 @@ fn a_member_catches_up_although_its_greeting_after_a_reconnection_is_lost() {
     assert!(!sim.node(OBSERVER).details().is_behind);
     let calm = sim.conditions().clone();
     sim.set_conditions(Conditions { loss: 1.0, ..calm.clone() });
-    sim.hand_in(OBSERVER, Input::Connected(HOLDER));
+    sim.hand_in(OBSERVER, Input::LinkBegan(HOLDER));
     sim.run(Duration::from_millis(100));
     assert!(sim.node(OBSERVER).details().is_behind);
     sim.set_conditions(calm);
