@@ -93,7 +93,7 @@ fn announce() -> Announce {
     }
 }
 
-/// Requests with the fields that nodes of release 0.1 leave out.
+/// Requests with their optional fields.
 pub(crate) fn envelopes_with_new_fields() -> [(&'static str, Envelope); 2] {
     let proven = LeaderRequest::Announce(Announce { proof: Some([15; 16]), ..announce() });
     let with_nonce = LeaderRequest::Resolve(Resolve { nonce: Some([3; 16]), ..resolve() });

@@ -205,7 +205,7 @@ fn every_record_without_a_frame_has_its_golden_bytes() {
     for (name, notice) in &notices {
         check(name, notice, LeaderReply::to_bytes, LeaderReply::from_bytes);
     }
-    // Leaders of release 0.1 do not name the publisher's ticket.
+    // The publisher's ticket is optional.
     let old = LeaderReply::from_bytes(&[0x82, 2, 0xa2, 1, 3, 2, 0xf5]);
     assert_eq!(old, Ok(LeaderReply::Resolved(Resolved { request: 3, found: true, publisher_ticket: None })));
     // Kinds have consecutive numbers, so the next number is unknown.

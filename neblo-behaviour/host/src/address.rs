@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// The place from which an address is reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[expect(clippy::exhaustive_enums, reason = "release 0.1 has it so")]
+#[expect(clippy::exhaustive_enums, reason = "programs match on all of its cases")]
 #[serde(rename_all = "snake_case")]
 pub enum Reach {
     /// Only from this machine.

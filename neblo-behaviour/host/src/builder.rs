@@ -171,7 +171,7 @@ impl Builder {
 
     /// Lets up to so many computers be online at once, and saves that. A new circle has room for 75, and the most is 150.
     ///
-    /// Members learn it when they next meet this node, or each other. A leader of release 0.2.3 or earlier keeps its own limit.
+    /// Members learn it when they next meet this node, or each other.
     ///
     /// # Errors
     ///

@@ -171,7 +171,7 @@ standalone!(CatalogueMessage<P>, SavedCatalogue);
 
 /// Returns whether a message of the leaders' multicast belongs to the catalogue. It is then a CBOR array of two, while a lookup is a map.
 ///
-/// Such messages need a topic of their own, because leaders of earlier releases punish a neighbour for them.
+/// Such messages have a topic of their own.
 pub fn is_catalogue_news(bytes: &[u8]) -> bool {
     bytes.first() == Some(&0x82)
 }

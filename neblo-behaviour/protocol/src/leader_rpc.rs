@@ -20,8 +20,8 @@ pub const MAX_SEALED_PLAIN: usize = SEALED_SIZES[1] - SEAL_OVERHEAD - 4;
 
 /// Relays of a path that can repair it (design D11).
 ///
-/// The checks of 24 relays fit the smaller record; those of 32 do not. A path has three relays. Old nodes end a path by a coin
-/// toss, and exceed 24 with probability 0.0003 at p = 0.7. The owner then rebuilds the path.
+/// The checks of 24 relays fit the smaller record; those of 32 do not. A path has three relays. A path without a count ends by a coin
+/// toss, and exceeds 24 with probability 0.0003 at p = 0.7. The owner then rebuilds the path.
 pub const REPAIRING_RELAYS: usize = 24;
 /// Most repairs of one path by one relay (design D11).
 pub const REPAIRS_PER_RELAY: u8 = 4;
@@ -60,7 +60,7 @@ record! {
         5 => payload: Blob<{ MAX_PUBLICATION }>,
         /// Whether this came over the publisher's second path.
         6 => second: bool,
-        /// The proof that the publisher owns `key` ([`prove_ownership`]). Publishers of release 0.1 send none.
+        /// The proof that the publisher owns `key` ([`prove_ownership`]). Without it, no search by key lists the row.
         7 => proof: Option<[u8; 16]>,
     }
 }
@@ -113,7 +113,6 @@ record! {
         /// The requester draws this ticket. It names the stream on the requester's path.
         4 => ticket: [u8; 16],
         /// The requester draws it too. Its leader sends it to the publisher's leader, which computes the publisher's ticket from it.
-        /// Requesters of release 0.1 send none.
         5 => nonce: Option<[u8; 16]>,
     }
 }
@@ -259,7 +258,7 @@ record! {
     pub struct Resolved {
         1 => request: u64,
         2 => found: bool,
-        /// The ticket by which the publisher knows the stream. Leaders of release 0.1 do not name it.
+        /// The ticket by which the publisher knows the stream.
         3 => publisher_ticket: Option<[u8; 16]>,
     }
 }

@@ -22,7 +22,7 @@ const FIRST_BURST: u32 = 2;
 const LARGEST_BURST: u32 = 64;
 /// A burst tells the speed if it takes this much longer than an empty one. Shorter times drown in the delays of the machines.
 const LONG_ENOUGH: Duration = Duration::from_millis(250);
-/// Time for an echo. A peer of an earlier release sends none.
+/// Time for an echo.
 const ECHOED_WITHIN: Duration = Duration::from_secs(3);
 /// Longest pause before a measurement that checks the last one, in milliseconds. It is random, because two nodes that measure each other
 /// at once delay each other's echoes.

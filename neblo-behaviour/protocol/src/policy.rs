@@ -18,7 +18,7 @@ pub struct PathPolicy {
     pub mechanism: Mechanism,
     /// Chance that a relay adds another relay, under the paper's mechanism. Default 0.7 (paths paper §5).
     ///
-    /// The hardened mechanism uses it only for paths without a count of relays, as old nodes send them.
+    /// The hardened mechanism uses it only for paths without a count of relays.
     ///
     /// Each relay costs a link of bandwidth and latency. A path of the paper has E = (1-p^T)/(1-p) links (3.24 at p = 0.7, T = 10),
     /// and a download about 2E+1. For probable innocence among c colluders, a subgroup needs n >= p/(p-1/2) (c+1) members: 3.5(c+1)

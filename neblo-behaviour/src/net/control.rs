@@ -16,7 +16,7 @@ use crate::swarm::open_connections::{Close, CloseOrder, OpenConnections};
 
 /// Most streams that one end has opened, and still holds.
 pub const MAX_STREAMS: usize = 256;
-/// Most streams of one end that the other one holds. Released nodes drop further ones.
+/// Most streams of one end that the other one holds. It stops reading at further ones.
 pub(super) const MAX_ACCEPTED: usize = MAX_STREAMS + MAX_STREAMS / 2;
 /// Room for those, and for the one that shows that the other end has exceeded the limit.
 pub(super) const MAX_INBOUND: usize = MAX_ACCEPTED + 1;

@@ -37,7 +37,7 @@ type ProvideHandle = Arc<dyn Fn() -> Handle + Send + Sync>;
 #[derive(Clone)]
 enum Target {
     Name(String),
-    /// Leaders of release 0.1 know no keys, and need `query`.
+    /// `query` finds a publication whose leader has no proof of its key.
     Key {
         key: [u8; 32],
         query: Vec<u8>,

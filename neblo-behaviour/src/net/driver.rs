@@ -58,7 +58,7 @@ use crate::swarm::open_connections::CloseOrder;
 const YAMUX_LIMIT: usize = 4 * MAX_STREAMS;
 /// Most bytes that wait for slow readers: Yamux's minimum for so many streams, and 64 MiB by which fast ones can grow.
 const MAX_WAITING: usize = YAMUX_LIMIT * 256 * 1024 + (64 << 20);
-/// Time for which it stops reading, because a released end has opened too many streams. The program may be waiting for the unread bytes.
+/// Time for which it stops reading, because the other end has opened too many streams. The program may be waiting for the unread bytes.
 const OVERFULL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs one connection over a stream, after the greeting.

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use serde::{Deserialize, Serialize};
 
-/// Early data of a caller that can resume its connection. Services of release 0.2.0 do not accept it.
+/// Early data of a caller. It tells a connection from a plain stream.
 pub const EARLY: &[u8] = &[1];
 /// Longest message in bytes.
 const MAX_MESSAGE: usize = 1024;

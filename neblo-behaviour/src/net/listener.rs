@@ -72,8 +72,8 @@ impl ListenOptions {
 
     /// Sets the most connections at once. Default: 200. The least is one. Further callers are refused at once.
     ///
-    /// Hosts of this release relay 200 connections in any network. Other relays may be full sooner: see
-    /// [`Config::max_streams_per_neighbour`](crate::Config::max_streams_per_neighbour). Release 0.2.3 has 448 there, and earlier ones 32.
+    /// Hosts relay 200 connections in any network. Other relays may be full sooner: see
+    /// [`Config::max_streams_per_neighbour`](crate::Config::max_streams_per_neighbour).
     #[must_use]
     pub fn with_max_connections(self, max_connections: u16) -> Self {
         Self { max_connections: max_connections.max(1), ..self }

@@ -91,7 +91,7 @@ pub use self::transport::Transport;
 
 pub(crate) use self::dialer::Dialer;
 
-/// The layers of a connection, one by one. `neblo-app` has released them, and its exposed ports have links of their own.
+/// The layers of a connection, one by one. The exposed ports of `neblo-app` have links of their own.
 #[doc(hidden)]
 pub mod layers {
     pub use super::control::MAX_STREAMS;

@@ -31,7 +31,7 @@ use crate::swarm::{Incoming, IncomingStream, Offer};
 
 /// Time limit for a greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
-/// With this many greetings at once, further ones get less time. Anybody can open streams and stay silent, and released relays carry 32.
+/// With this many greetings at once, further ones get less time. Anybody can open streams and stay silent.
 const MANY_GREETINGS: usize = 16;
 /// Time limit for a greeting while so many wait. A greeting takes one round trip.
 const BUSY_GREETING_TIMEOUT: Duration = Duration::from_secs(4);

@@ -134,7 +134,7 @@ impl Topic {
     ///
     /// - [`Unconfirmed`](Failure::Unconfirmed): a holder that may have the post is away. The node goes on trying.
     /// - [`Invalid`](Failure::Invalid): the token is mistyped, or is for another topic or circle. Nothing was sent.
-    /// - [`UnknownPost`](Failure::UnknownPost): the token is of release 0.2.4, and nobody who is online knows its post.
+    /// - [`UnknownPost`](Failure::UnknownPost): the token has no checksum, and nobody who is online knows its post.
     /// - Those of [`post`](Self::post).
     pub async fn withdraw(&self, token: &WithdrawalToken) -> Result<(), Failure> {
         self.send_withdrawal(token, false).await.map(drop)

@@ -82,7 +82,7 @@ impl Host {
         self.add_addresses(self.membership().check_message((self.identity(), &self.copy_saved()), message)?).await
     }
 
-    /// Does the same with the addresses in a code for this circle. Members of release 0.2 can send nothing else.
+    /// Does the same with the addresses in a code for this circle.
     ///
     /// # Errors
     ///
@@ -132,7 +132,7 @@ impl Host {
             return Ok(());
         }
         let company = self.find_company(&before.known, &now, is_fresh).await?;
-        // Release 0.2 remembers only the public addresses.
+        // The state that release 0.2 has stored has only the public addresses.
         let known = if before.known.is_empty() { self.copy_saved().public_addresses } else { before.known.clone() };
         let after = OwnAddresses { known, ..before.clone() }.review(now, company);
         if after != before {

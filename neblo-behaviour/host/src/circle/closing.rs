@@ -18,8 +18,7 @@ const LEAST_CLOCKS: usize = 3;
 impl Host {
     /// Closes the code with this number. Everybody who has come through it stays, even if they are away now.
     ///
-    /// Nobody else gets in once the members have heard of it. If this node is offline, that is when it returns. Members before 0.2.3 still
-    /// accept the code.
+    /// Nobody else gets in once the members have heard of it. If this node is offline, that is when it returns.
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
 //! Makes another computer the founder.
 //!
 //! The new computer keeps its own identity. It signs itself a code with the founder's key, as for a further computer of the founder. So
-//! the old computer keeps a peer id of its own, and members of all releases accept the new one.
+//! the old computer keeps a peer id of its own, and the members accept the new one.
 
 use libp2p::identity::Keypair;
 use neblo_behaviour::swarm::address_policy::choose_for_recovery;

@@ -68,7 +68,7 @@ fn read_at(scheme: Scheme, data: &str) -> Result<(u8, Vec<u8>), CodeError> {
     Ok((*version, fields.to_vec()))
 }
 
-/// Release 0.2 must be able to read new `neblo-connect:` links, and it expects no length there.
+/// The `neblo-connect:` links that users hold have no length, so new ones have none either.
 fn has_length(scheme: Scheme) -> bool {
     scheme != Scheme::Connect
 }

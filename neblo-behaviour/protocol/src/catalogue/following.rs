@@ -12,7 +12,7 @@ use crate::interface::{CatalogueState, Event};
 
 /// Pauses between requests that the leader does not answer. The longest one is also the interval at which a member compares its heads.
 const ASK_AGAIN: Backoff = Backoff { first: Duration::from_millis(400), longest: Duration::from_secs(900) };
-/// A leader that has never answered counts as one of an earlier release after this time. It has had four requests by then.
+/// A leader that has never answered counts as one without a catalogue after this time. It has had four requests by then.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 
 /// A member's state towards its leader.

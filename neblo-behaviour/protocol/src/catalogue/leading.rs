@@ -29,7 +29,7 @@ const FOLLOWS_PER_MEMBER: Limit = Limit { per_second: 1, burst: 8 };
 const REPEAT_AFTER: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(900)];
 /// Time for which a new leader lists its predecessor's rows. Their publishers announce them again within it.
 const INHERITS_FOR: Duration = Duration::from_secs(10);
-/// Time that another leader has to hand over its shard. Then it counts as one of an earlier release.
+/// Time that another leader has to hand over its shard. Then it counts as one without a shard.
 const SHARD_COMES_WITHIN: Duration = Duration::from_secs(5);
 /// Intervals of comparing the shards with the known leaders: after a change, while a shard is due, and otherwise.
 const REVIEW_SOON: Duration = Duration::from_millis(20);

@@ -17,7 +17,7 @@ const MAX_OPEN: usize = 32;
 const MAX_OPEN_PER_SHARD: usize = 8;
 /// A member that lacks more pages of a shard asks a neighbour first. Fewer are new, and only the leader has them yet.
 const FEW_PAGES: usize = 4;
-/// Time for the answer of a neighbour, which may run an earlier release, and for that of a leader.
+/// Time for the answer of a neighbour, which may keep no catalogue, and for that of a leader.
 const NEIGHBOUR_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 const LEADER_ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 /// Pause after a leader had no answer. Its shard has probably changed, and the next head is on its way.

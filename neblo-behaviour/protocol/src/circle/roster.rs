@@ -91,7 +91,7 @@ impl<P: Peer> Roster<P> {
             roster.closings.update();
             roster.is_latecomer = roster.closings.find_closed(&roster.chain).is_some();
             for pass in friends.into_inner() {
-                // The memory before 0.2.3 has no arrivals.
+                // A memory that a release before 0.2.3 has stored has no arrivals.
                 let seen = pass.issued;
                 let _refused = roster.add_pass(keys, pass, seen);
             }

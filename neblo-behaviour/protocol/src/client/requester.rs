@@ -54,7 +54,7 @@ pub(super) struct OpenLookup {
     is_resent: bool,
     /// When the leader last reported.
     heard_at: Time,
-    /// Whether it has reported without news. Leaders of earlier releases do not.
+    /// Whether it has reported without news. Only then does its silence mean anything.
     has_regular_reports: bool,
     /// Whether the subgroup is large enough, or need not be.
     pub(super) may_send: bool,
@@ -100,8 +100,7 @@ pub(super) struct PendingStream<P> {
     early: bool,
     /// A peer has refused this try's early stream as full.
     is_early_full: bool,
-    /// False once the leader has named another ticket. Relays of release 0.1 let a slow early stream pass, so it would spend the ticket
-    /// of every try.
+    /// False once the leader has named another ticket. An early stream could then spend the ticket of every try.
     may_open_early: bool,
     /// How often a peer has refused it.
     refused: u32,
@@ -421,7 +420,7 @@ impl<P: Peer> Client<P> {
             return;
         }
         match reason {
-            // The last relay may be full or of release 0.1.
+            // The last relay may be full, or may have refused only the early stream.
             Refusal::Unknown | Refusal::Full if was_early => {
                 self.open_prepared_stream(ctx, token, ticket);
             }
@@ -481,8 +480,7 @@ impl<P: Peer> Client<P> {
     }
 }
 
-/// Hides a row in another subgroup from this peer's own leader. Both leaders must have a shard: those of earlier releases have none,
-/// and know no sealed requests.
+/// Hides a row in another subgroup from this peer's own leader. Both leaders must have a shard, because the catalogue tells their keys.
 fn hide_row<P: Peer>(
     ctx: &mut ClientCtx<'_, P>,
     own: Option<(OverlayAddr, P)>,

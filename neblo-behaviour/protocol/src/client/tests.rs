@@ -437,7 +437,7 @@ fn find_resolve(done: &Done) -> Resolve {
     resolve.clone()
 }
 
-/// Leaders of release 0.1 draw the publisher's ticket. The early stream names another one, so the publisher ends it.
+/// The early stream names another ticket than the leader, so the publisher ends it.
 #[test]
 fn a_requester_opens_a_usual_stream_if_the_publisher_expects_another_ticket() {
     for is_expected in [true, false] {
@@ -452,7 +452,7 @@ fn a_requester_opens_a_usual_stream_if_the_publisher_expects_another_ticket() {
     }
 }
 
-/// Relays of release 0.1 let a slow early stream pass as a usual one. It would spend the ticket of every try.
+/// An early stream that a relay lets pass as a usual one would spend the ticket of every try.
 #[test]
 fn a_requester_retries_without_an_early_stream_if_the_leader_named_another_ticket() {
     let (mut client, first) = request_stream();

@@ -1,7 +1,6 @@
 //! Withdraws publications until the leader confirms that it has no row for them.
 //!
 //! `Withdraw` has no answer. So a `Renew` of the same registrations follows it, and the leader names those that it does not know.
-//! Leaders of all releases do that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

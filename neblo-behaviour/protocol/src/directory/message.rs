@@ -85,8 +85,6 @@ record! {
     pub struct CopiedRow<P> {
         1 => row: u64,
         /// The leader, and a label for the publisher's path. All rows and paths of a copy use the same labels.
-        ///
-        /// Leaders of release 0.1 send the last relay and the path's id on that link.
         2 => last: Contact<P>,
         3 => id: u64,
         /// Seconds until the row expires.

@@ -38,6 +38,6 @@ pub enum CatalogueState {
     Loading,
     /// It has the rows of all leaders. Changes follow within seconds.
     Whole,
-    /// Only a lookup finds some rows. Their leader or this node's runs an earlier release, or they do not fit the catalogue.
+    /// Only a lookup finds some rows. Their leader or this node's does not hand them over, or they do not fit the catalogue.
     Partial,
 }

@@ -1,4 +1,4 @@
-//! Facts about a node that [`Status`](super::Status) has no room for.
+//! Further facts about a node, beside its [`Status`](super::Status).
 
 /// A snapshot of a node, with the facts that [`Status`](super::Status) lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

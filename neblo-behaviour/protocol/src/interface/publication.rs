@@ -108,7 +108,7 @@ const KEY_QUERY: &[u8] = b"\0neblo 1 key";
 /// Returns the query for the publications with this key.
 ///
 /// Leaders answer it without the application, and list only publishers that own the key. So nobody can hide a publication among false
-/// ones. Leaders of release 0.1 find nothing, and with the paper's paths they list each row that names the key.
+/// ones. With the paper's paths, leaders list each row that names the key.
 pub fn key_query(key: &[u8; 32]) -> Vec<u8> {
     [KEY_QUERY, key].concat()
 }

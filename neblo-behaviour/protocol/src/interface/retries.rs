@@ -44,7 +44,7 @@ impl Retries {
     pub fn may_have_arrived(&self, post: &TopicEntry, due: u64, failure: &Failure, was_unclear: bool) -> bool {
         match failure {
             Failure::TimedOut | Failure::Closed | Failure::Left => true,
-            // Release 0.2.3 refuses a post of an earlier day, unless it has that already.
+            // A leader refuses a post whose day is too long ago, unless it has that already.
             Failure::ClocksDiffer if self.refused > MAX_REFUSED_ATTEMPTS / 2 && post.day() != day_at(due) => false,
             _ => was_unclear,
         }

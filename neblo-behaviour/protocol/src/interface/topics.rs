@@ -44,7 +44,7 @@ record! {
         3 => secret: [u8; 32],
         /// The hash of the payload.
         4 => digest: [u8; 32],
-        /// Only tokens have it, except those of release 0.2.3.
+        /// Only tokens have it, except those that users hold from release 0.2.3.
         5 => custody: Option<Box<Custody>>,
     }
 }
@@ -54,7 +54,7 @@ record! {
     pub struct Custody {
         1 => batch: u64,
         2 => holders: List<HolderTag, MAX_HOLDERS>,
-        /// Covers the rest of the token, and its circle. Tokens of release 0.2.4 have none.
+        /// Covers the rest of the token, and its circle. Tokens that users hold from release 0.2.4 have none.
         3 => checksum: Option<[u8; 8]>,
     }
 }

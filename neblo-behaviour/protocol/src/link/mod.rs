@@ -28,7 +28,7 @@ record! {
     pub struct LinkMessage {
         1 => nonce: u64,
         2 => answer: bool,
-        /// The sender keeps unused connections for minutes. Nodes of releases 0.1 and 0.2 close them after 45 s.
+        /// The sender keeps unused connections for minutes. Without this promise, it may close them after 45 s.
         3 => patient: bool,
     }
 }

@@ -73,7 +73,7 @@ impl<P: Peer> Node<P> {
             part!(self, step, |ctx| self.subgroups.ask_for_pass(ctx, from));
             return None;
         }
-        // Members before 0.2.3 would let a latecomer in, and the circle would disagree about its members. So it stays out by itself.
+        // A member that has missed the closing would let a latecomer in, and the circle would disagree. So it stays out by itself.
         (!self.subgroups.is_latecomer() || is_about_admission(&frame)).then_some(frame)
     }
 

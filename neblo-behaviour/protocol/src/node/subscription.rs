@@ -180,7 +180,7 @@ impl<P: Peer> Node<P> {
         if peers == 0 {
             return;
         }
-        // Members before 0.2.3 let those onto the ring who came through a closed code. This node cannot join at such an owner.
+        // A member that has missed a closing lets latecomers onto the ring. This node cannot join at such an owner.
         if self.subgroups.take_met_latecomer() {
             self.subscription.latecomer_attempts += 1;
             let gives_up = self.subscription.latecomer_attempts >= MAX_LATECOMER_ATTEMPTS;

@@ -34,7 +34,7 @@ const MAX_SEEN_REQUESTS: usize = 65_536;
 enum Request {
     Usual(Box<Envelope>),
     OneShot(Delivery),
-    /// No key opens it. Earlier releases keep a path's key after the leader has rotated it, so they need a new path.
+    /// No key opens it. Its owner has missed that the leader has rotated its key, and needs a new path.
     WrongKey,
 }
 

@@ -203,7 +203,7 @@ const OPENS_PER_NEIGHBOUR: Limit = Limit { per_second: 100, burst: 512 };
 /// Settings of paths.
 #[derive(Clone, Debug)]
 pub struct PathConfig {
-    /// The chance that a relay adds another relay. It counts only for paths of old nodes.
+    /// The chance that a relay adds another relay. It counts only for paths without a count.
     pub p: f64,
     /// Mean time before paths for searching and downloading start, and before they are replaced. `None` starts them at once and
     /// keeps them.

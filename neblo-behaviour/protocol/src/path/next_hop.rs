@@ -87,7 +87,7 @@ impl<P: Peer> Paths<P> {
 
     /// Picks the next hop of a path that has come from `previous` with the count `left`.
     ///
-    /// Nodes of release 0.1 send no count, so a coin decides.
+    /// A path has no count if its sender takes this peer for the leader. A coin then decides.
     pub(super) fn choose_next_hop(
         &self,
         ctx: &mut PathCtx<'_, P>,

@@ -1,7 +1,7 @@
 //! One-shot paths: each carries one request and its reply, and then closes (design D41).
 //!
-//! A leader can link all requests that come over one path. It cannot link two of these. Relays handle them like any other path, so those
-//! of all releases carry them. Nobody repairs one: its owner tries again.
+//! A leader can link all requests that come over one path. It cannot link two of these. Relays handle them like any other path.
+//! Nobody repairs one: its owner tries again.
 
 use std::collections::{BTreeMap, VecDeque};
 

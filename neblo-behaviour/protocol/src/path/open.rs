@@ -4,7 +4,7 @@
 //! requester ─▶ first relay ─▶ middle relay ─▶ last relay ─▶ this peer
 //! ```
 //!
-//! This peer is its own last relay, so leaders of all releases accept the path. The leader knows whose it is. Therefore it shares no
+//! This peer is its own last relay. The leader knows whose it is. Therefore it shares no
 //! event, timer or count with the anonymous paths.
 
 mod inspection;

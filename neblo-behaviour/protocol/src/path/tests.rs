@@ -271,7 +271,7 @@ fn a_last_relay_holds_an_early_stream_until_the_leader_says_where_it_goes() {
             assert_eq!(out.events, [forwarded(5)]);
             continue;
         }
-        // Leaders of release 0.1 choose a ticket that the early stream does not name. A usual stream still passes.
+        // The leader has chosen a ticket that the early stream does not name. A usual stream still passes.
         assert_eq!(out.events, [PathEvent::RefuseStream { stream: 5, reason: Refusal::Unknown }]);
         let usual = StreamHeader { early: false, ..early_header(9) };
         let out = at(&mut relay, 1, |relay, ctx| relay.on_stream_request(ctx, 6, 7, &usual));

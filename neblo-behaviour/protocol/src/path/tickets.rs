@@ -12,7 +12,7 @@ use crate::hashing::{finish, hasher};
 use crate::interface::StreamHeader;
 
 impl<P: Peer> Paths<P> {
-    /// Returns a ticket's value on the other link of a relayed path. In an open network it stays, because old relays keep it too.
+    /// Returns a ticket's value on the other link of a relayed path. In an open network it is the same on all links (design D30).
     pub(super) fn rename_ticket(&self, path: Option<&RelayedPath<P>>, ticket: [u8; 16]) -> [u8; 16] {
         let Some(path) = path.filter(|_| self.people.is_circle()) else { return ticket };
         let mut hasher = hasher!("neblo 1 link ticket");

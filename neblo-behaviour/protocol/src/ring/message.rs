@@ -102,7 +102,7 @@ record! {
     /// Asks a member for its neighbours.
     pub struct Ask {
         1 => request: u64,
-        /// A digest of the last answer. Only older nodes send it. They accept a full answer too.
+        /// A digest of the last answer. The receiver may ignore it, and answer in full.
         2 => known: Option<u64>,
     }
 }
@@ -124,7 +124,7 @@ record! {
         8 => before: Option<OverlayAddr>,
         /// The founder's address, while the ring is small.
         9 => founder: Option<OverlayAddr>,
-        /// The answer is the same as the one with the digest in the question. Only older nodes send this, without other fields.
+        /// The answer is the same as the one with the digest in the question. It then has no other fields, and this node ignores it.
         10 => same: bool,
     }
 }

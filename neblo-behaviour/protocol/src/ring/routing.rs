@@ -78,7 +78,7 @@ impl<P: Peer> Ring<P> {
                 return (hop_to(predecessor), Some(MAX_HOPS_BACK));
             }
             if previous.is_some() {
-                // Peers of older releases do not say when they send a message past its target.
+                // The message is past its target, and the predecessor is out of reach. It must not circle the ring.
                 return (Hop::Nowhere, None);
             }
         }

@@ -63,7 +63,7 @@ fn a_joiner_accepts_a_range_only_from_a_plausible_owner_that_knows_its_incarnati
     }
 }
 
-/// Older nodes put a digest into their questions, and leave unchanged answers out.
+/// A peer may put a digest into its questions, and leave unchanged answers out.
 #[test]
 fn a_question_with_a_digest_gets_a_full_answer_and_a_short_answer_is_ignored() {
     let mut ring = member();

@@ -41,7 +41,7 @@ impl<P: Peer> Subgroups<P> {
         self.circle.as_ref().is_some_and(|circle| circle.roster.is_latecomer())
     }
 
-    /// Returns whether this peer has refused another one as a latecomer. Members before 0.2.3 may still follow that one.
+    /// Returns whether this peer has refused another one as a latecomer. A member that has missed the closing may still follow that one.
     pub(crate) fn refuses_as_latecomer(&self, peer: P) -> bool {
         self.circle.as_ref().is_some_and(|circle| circle.latecomers.contains(&peer)) && !self.admits(peer)
     }

@@ -413,10 +413,9 @@ choice! {
         13 => MoveTo(MoveTo<P>),
         /// Tells multicast neighbours about a subgroup's new leader. A size of 0 means that the subgroup has ended.
         14 => LeaderNews(LeaderRow<P>),
-        /// Tells multicast neighbours that the sender no longer leads. Older nodes ignore it, and drop the link after a long
-        /// silence.
+        /// Tells multicast neighbours that the sender no longer leads.
         15 => SteppedDown(SteppedDown),
-        /// Older nodes ignore it. They watch more peers themselves.
+        /// Reports a neighbour on the member list that does not answer.
         16 => SilentMember(SilentMember<P>),
         17 => AskPasses(AskPasses),
         18 => Passes(Passes<P>),

@@ -22,8 +22,8 @@ use crate::context::Peer;
 use crate::cost::{STATEMENT_LASTS, week_of};
 use crate::interface::{Failure, Recipients};
 
-/// Seconds for which a row is valid. Anybody can register a dead leader's row again until then. Nodes of release 0.1 judge this by their
-/// own clocks, so a shorter time would exclude some.
+/// Seconds for which a row is valid. Anybody can register a dead leader's row again until then. A shorter time would exclude nodes
+/// whose clocks differ.
 const ROW_LASTS: u64 = 3_600;
 /// Seconds after which a leader signs its row with a later time.
 const SIGN_ROW_EVERY: u64 = 900;

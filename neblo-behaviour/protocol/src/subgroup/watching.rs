@@ -39,7 +39,7 @@ impl<'a, P: Peer> Circle<'a, P> {
 impl<P: Peer> Subgroups<P> {
     /// Returns the fellow members that this one watches: its neighbours in the circle of each subgroup.
     ///
-    /// A leader also watches members whose neighbours report nobody. `reports` tells which peers do. Those of releases 0.1 and 0.2 do not.
+    /// A leader also watches members whose neighbours report nobody. `reports` tells which peers do. Each says so in its probes.
     pub fn watched(&self, reports: impl Fn(P) -> bool) -> Vec<&Contact<P>> {
         let me = self.me;
         let mut watched = Vec::new();

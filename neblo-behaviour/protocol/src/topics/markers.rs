@@ -3,7 +3,7 @@
 //! - A *tombstone* has only a post's secret. It withdraws the post, and tells nothing of its topic or payload.
 //! - A *release list* names the posts of a batch. It keeps a second copy from appearing after the first has expired.
 //!
-//! They look like a withdrawal and a post, so release 0.2.3 passes them on.
+//! They have the form of a withdrawal and of a post, and spread in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -39,7 +39,7 @@ record! {
         1 => peer: Blob<64>,
         2 => period: u32,
         3 => offset: u32,
-        /// The last batch that it has released in this run, or 0. Release 0.2.3 does not say.
+        /// The last batch that it has released in this run, or 0.
         4 => released: Option<u64>,
     }
 }
@@ -122,7 +122,7 @@ record! {
     /// The answer to a handover, sealed to its author.
     pub(super) struct Receipt {
         1 => refusal: Option<u8>,
-        /// A [`PostState`]. Release 0.2.3 sends none.
+        /// A [`PostState`].
         2 => state: Option<u8>,
     }
 }
@@ -166,7 +166,7 @@ record! {
 }
 
 record! {
-    /// A [`Stamped`] with its position in this node's log. Release 0.2.3 saved none.
+    /// A [`Stamped`] with its position in this node's log. Records that release 0.2.3 has stored have none.
     pub(super) struct Positioned { 1 => entry: Entry, 2 => order: u64, 3 => position: Option<u64> }
 }
 
@@ -190,7 +190,7 @@ record! {
         /// The one that has answered last. Without one, the author's call has failed, and the node does not repeat it.
         4 => taken_by: Option<HolderTag>,
         5 => allow_weak: bool,
-        /// A holder of release 0.2.3 has taken it, and will write no release list.
+        /// A holder has taken it whose receipt names no state. That one will write no release list.
         6 => has_old_holder: bool,
     }
 }

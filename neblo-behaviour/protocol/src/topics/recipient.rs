@@ -42,7 +42,7 @@ enum ReplyTo<P> {
     Leader(P, u64),
 }
 
-/// A leader's check that members have copied a new entry. It asks them for it, which those of release 0.2.3 answer too.
+/// A leader's check that members have copied a new entry. It asks them for it.
 #[derive(Debug)]
 struct CopyCheck<P> {
     id: Id,

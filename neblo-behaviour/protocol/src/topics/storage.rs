@@ -126,7 +126,7 @@ impl<P: Peer> Topics<P> {
         records
     }
 
-    /// Replaces the post of a tombstone with its withdrawal, which readers and earlier releases understand.
+    /// Replaces the post of a tombstone with its withdrawal, which readers understand.
     fn apply_tombstone(&mut self, ctx: &mut TopicCtx<'_, P>, Stamped { entry, order }: &Stamped) -> Vec<PostRecord> {
         if !is_marker(entry) || !entry.is_withdrawal() {
             return Vec::new();

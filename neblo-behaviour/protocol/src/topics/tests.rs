@@ -234,7 +234,7 @@ fn a_holder_sends_a_receipt_only_after_it_has_saved_the_post() {
     assert_eq!(holder.list_receipts(), [None]);
 }
 
-/// A leader of release 0.2.3 sends its receipt before any member has a copy.
+/// A leader may send its receipt before any member has a copy.
 #[test]
 fn a_call_succeeds_only_after_the_authors_own_log_has_the_post() {
     let mut author = Host::start(AUTHOR);

@@ -1,7 +1,7 @@
 //! Knows how far the other end has got, and whether more may be sent.
 //!
 //! A *position* counts the bytes that streams have sent, with their padding. A ping names the present position. Yamux handles frames in
-//! order, so its pong confirms all before. That also works with released ends.
+//! order, so its pong confirms all before.
 //!
 //! The pong of a *lazy* ping may wait until something else goes back, and so costs no record. The others measure the round trip.
 

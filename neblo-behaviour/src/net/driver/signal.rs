@@ -1,4 +1,4 @@
-//! The signals between the drivers at both ends. Each is a valid Yamux header, so released ends answer or ignore it.
+//! The signals between the drivers at both ends. Each is a valid Yamux header.
 
 use crate::budget::frames::{ACK, DATA, FIN, GO_AWAY, Header, PING, RST, SYN};
 
@@ -26,7 +26,7 @@ pub(super) enum Signal {
     Accepted(u32),
     /// The sender has dropped or refused this stream.
     Released(u32),
-    /// A released end closes the connection.
+    /// Yamux's own way to close the connection.
     GoAway,
 }
 

@@ -42,8 +42,7 @@ impl SwarmConfig {
 
     /// Returns settings in which NEBLO closes the connections to a peer that it gives up, or that breaks the protocol. Default: no.
     ///
-    /// Set it only if the swarm's other behaviours do not mind. Dead connections then free their places at once, and a node of a release
-    /// before 0.2.6 learns that it was declared dead.
+    /// Set it only if the swarm's other behaviours do not mind. Dead connections then free their places at once.
     pub fn with_closing_connections(mut self, closes: bool) -> Self {
         self.closes_connections = closes;
         self

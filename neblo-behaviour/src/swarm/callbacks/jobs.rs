@@ -92,8 +92,6 @@ impl Responder {
     }
 
     /// Answers "not yet". The requester's node asks again, and fails with [`NotYet`](Failure::NotYet) only when its time is over.
-    ///
-    /// A node of release 0.2.5 or earlier on the way turns this answer into a refusal.
     pub fn respond_not_yet(mut self) {
         self.answer(Err(Failure::NotYet));
     }

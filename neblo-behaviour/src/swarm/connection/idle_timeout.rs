@@ -15,7 +15,7 @@ const LONGEST: Duration = Duration::from_secs(24 * 3600);
 /// later. Two more probes follow within 9 s. If we closed the connection earlier, the peer would dial again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct IdleTimeouts {
-    /// The time at first. Peers of releases 0.1 and 0.2 probe after 30 s.
+    /// The time at first. A peer that holds a new connection probes it within 30 s.
     usual: Duration,
     /// The time once the peer has sent a probe, which shows that it holds the connection. It may probe six times as rarely.
     held_by_peer: Duration,

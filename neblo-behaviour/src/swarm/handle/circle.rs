@@ -40,7 +40,7 @@ impl Handle {
         check_answer(self.run_briefly(|token| Command::AddRemoval { token, removal }).await?)
     }
 
-    /// Spreads the [closing](crate::swarm::circle::sign_closing) of a code. Nodes before 0.2.3 ignore it.
+    /// Spreads the [closing](crate::swarm::circle::sign_closing) of a code.
     ///
     /// # Errors
     ///

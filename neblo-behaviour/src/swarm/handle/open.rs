@@ -159,7 +159,7 @@ impl Handle {
             Some(key) => {
                 let owned = self.find(key_query(&key), LIMIT_FOR_A_LINK, fits);
                 let owned = owned.with_catalogue(move |row| row.key == key && row.is_owned);
-                // Leaders of release 0.1 know only names, and its publishers prove nothing.
+                // A search by key misses a row whose leader has no proof of its key.
                 owned.or_query(query).with_catalogue(move |row| row.key == key)
             }
             None => self.find(query.clone(), LIMIT, fits).with_catalogue(move |row| row.payload == query),

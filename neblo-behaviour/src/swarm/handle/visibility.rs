@@ -11,7 +11,7 @@ use crate::swarm::offers::Anonymity;
 /// A server that everybody knows needs no relays of its own. Its streams then cross three relays instead of six.
 ///
 /// Its callers stay hidden unless it is their first relay. So it tells all members, and they take no first relay from it while half of the
-/// people remain. Members of release 0.2.3 and earlier must call [`avoid_first_relays`](Self::avoid_first_relays) for that.
+/// people remain.
 ///
 /// A name has the same address with and without anonymity. **So one open run names the owner of that address for good.**
 ///

@@ -52,7 +52,7 @@ struct GateState {
 pub(crate) struct Multicast {
     inner: gossipsub::Behaviour,
     topic: gossipsub::IdentTopic,
-    /// Carries the news of the catalogue. Leaders of earlier releases do not subscribe to it.
+    /// Carries the news of the catalogue.
     news: gossipsub::IdentTopic,
     gates: HashMap<PeerId, BTreeMap<ConnectionId, GateState>>,
     leaders: BTreeSet<PeerId>,

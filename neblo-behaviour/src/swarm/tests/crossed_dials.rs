@@ -42,7 +42,7 @@ fn the_link_outlives_the_redundant_connection() {
     neblo_testing::run(async |net| assert_eq!(exchange_frames(&net, [Some(20), Some(20)]).await, 1));
 }
 
-/// A peer without a limit does not move its frames, and neither does one of an earlier release.
+/// A peer without a limit does not move its frames.
 #[test]
 fn the_link_stays_if_only_one_end_has_a_limit() {
     neblo_testing::run(async |net| {

@@ -92,7 +92,7 @@ fn a_request_stays_quick_beside_one_download_and_beside_eight() {
     });
 }
 
-/// Downloads and released connections fill all windows on their way, like this raw stream.
+/// Downloads fill all windows on their way, like this raw stream.
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_connection_keeps_its_share_beside_a_stream_that_fills_the_relays() {

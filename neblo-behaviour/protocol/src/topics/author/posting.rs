@@ -73,7 +73,7 @@ impl<P: Peer> Topics<P> {
                 Some(holder) => holder,
                 None => return Ok(Step::Finish),
             },
-            // A leader of release 0.2.3 answers before any member has a copy.
+            // The leader's receipt alone does not prove that a member has a copy.
             None if call.taken.contains(&id) => {
                 return Ok(if self.log.covers(&id, entry.is_withdrawal()) { Step::Finish } else { Step::Wait });
             }

@@ -19,7 +19,7 @@ use crate::topics::message::{Id, PostState, Recall};
 use crate::topics::{TopicCtx, Topics};
 
 impl Recall {
-    /// Records a holder's confirmation. One of release 0.2.3 does not say what it had.
+    /// Records a holder's confirmation. Without a state, it does not say what the holder had.
     pub(super) fn record_receipt(&mut self, holder: HolderTag, state: Option<u8>) {
         self.untold = List::chop(self.untold.iter().copied().filter(|other| *other != holder).collect());
         self.was_held |= state == Some(PostState::Held as u8);
@@ -72,7 +72,7 @@ impl<P: Peer> Topics<P> {
                 is_recall: true,
             }));
         }
-        // Such a holder may have released the post already, and would withdraw it only with its next batch.
+        // A holder that names no state may have published the post already, and would withdraw it only with its next batch.
         let needs_withdrawal = recall.has_old_holder && call.batch.is_none();
         if call.caller.is_none() {
             return Ok(Step::Finish);
@@ -80,7 +80,7 @@ impl<P: Peer> Topics<P> {
         let is_post_known = call.has_checksum() || recall.was_held || recall.has_old_holder;
         let knows_holders = match &call.custody {
             Some(custody) => is_post_known && ctx.unix < custody.batch,
-            // An author of release 0.2.3 repeats nothing.
+            // A token without custody is from release 0.2.3, whose author has stored nothing to repeat.
             None => is_post_known || Some(call.entry.day()) < self.find_agreed_oldest_day(ctx),
         };
         let is_sure = recall.untold.is_empty() && (recall.is_complete || knows_holders);

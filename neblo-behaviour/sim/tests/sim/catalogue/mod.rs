@@ -215,17 +215,17 @@ fn a_stream_shows_its_own_leader_only_the_subgroup() {
     }
 }
 
-/// A leader of an earlier release ignores all messages of the catalogue.
+/// This leader ignores all messages of the catalogue.
 #[test]
-fn the_members_of_an_old_leader_know_that_they_must_ask() {
+fn the_members_of_a_silent_leader_know_that_they_must_ask() {
     let mut sim = start_ready_network(seeds(5_040..5_041).start, 12, 75);
-    let (old, members) = (leaders(&sim)[0], list_members(&sim));
-    sim.filter_frames(move |sent| read_catalogue(sent.frame).is_none() || sent.from != old && sent.to != old);
+    let (silent, members) = (leaders(&sim)[0], list_members(&sim));
+    sim.filter_frames(move |sent| read_catalogue(sent.frame).is_none() || sent.from != silent && sent.to != silent);
     follow(&mut sim, &members);
     let is_known =
         |sim: &Simulation| members.iter().all(|peer| sim.node(*peer).catalogue().state() == CatalogueState::Partial);
     assert!(sim.run_until(Duration::from_secs(8), is_known));
-    sim.kill(old);
+    sim.kill(silent);
     wait_for_rows(&mut sim, &members, 0, 20);
 }
 

@@ -145,29 +145,29 @@ fn a_closed_code_keeps_all_who_came_through_it_even_behind_its_inviters_back() {
 }
 
 #[test]
-fn a_latecomer_whom_an_older_member_lets_in_keeps_no_member_out() {
+fn a_latecomer_whom_an_uninformed_member_lets_in_keeps_no_member_out() {
     for seed in seeds(4_170..4_186) {
-        let (mut friends, old, others) = (Friends::gather(seed, 5, Config::default()), 4, [0, 1, 2, 3]);
-        friends.sim.filter_frames(move |sent| sent.to != old || !matches!(sent.frame, Frame::Closing(_)));
+        let (mut friends, uninformed, others) = (Friends::gather(seed, 5, Config::default()), 4, [0, 1, 2, 3]);
+        friends.sim.filter_frames(move |sent| sent.to != uninformed || !matches!(sent.frame, Frame::Closing(_)));
         friends.close(0, 1);
         friends.sim.run(Duration::from_secs(2));
         others.iter().for_each(|peer| friends.sim.kill(*peer));
         friends.sim.run(Duration::from_secs(60));
         let late = friends.invite(0, 1, 1);
-        friends
-            .sim
-            .filter_frames(move |sent| ![old, late].contains(&sent.to) || !matches!(sent.frame, Frame::Closing(_)));
-        friends.sim.command(late, |_| Command::AddKnownPeers { known: vec![contact(old)] });
-        friends.wait_until_together(&[old, late], 90);
+        friends.sim.filter_frames(move |sent| {
+            ![uninformed, late].contains(&sent.to) || !matches!(sent.frame, Frame::Closing(_))
+        });
+        friends.sim.command(late, |_| Command::AddKnownPeers { known: vec![contact(uninformed)] });
+        friends.wait_until_together(&[uninformed, late], 90);
         if seed % 2 == 1 {
             // The latecomer then runs the ring, and leads.
-            friends.sim.kill(old);
+            friends.sim.kill(uninformed);
             friends.sim.run(Duration::from_secs(60));
-            friends.restart(old);
-            friends.wait_until_together(&[old, late], 60);
+            friends.restart(uninformed);
+            friends.wait_until_together(&[uninformed, late], 60);
         }
         others.iter().for_each(|peer| friends.restart(*peer));
-        friends.wait_until_together(&[0, 1, 2, 3, old], 60);
+        friends.wait_until_together(&[0, 1, 2, 3, uninformed], 60);
         let are_ready = |sim: &Simulation| others.iter().all(|peer| sim.node(*peer).status().ready);
         assert!(friends.sim.run_until(Duration::from_secs(30), are_ready), "seed {seed}");
         assert!(others.iter().all(|peer| !friends.sim.node(*peer).admits(late)), "seed {seed}");

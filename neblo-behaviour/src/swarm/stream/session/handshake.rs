@@ -134,7 +134,7 @@ fn create_payload(ticket: Option<Ticket>, early: &[u8]) -> io::Result<Vec<u8>> {
     Ok(payload)
 }
 
-/// Returns the ticket's part and the early data. Requesters of release 0.1 send neither.
+/// Returns the ticket's part and the early data. An empty payload has neither.
 fn parse_payload(payload: &[u8]) -> ([u8; TICKET_PART], &[u8]) {
     let Some((ticket, rest)) = payload.split_first_chunk::<TICKET_PART>() else { return ([0; TICKET_PART], &[]) };
     let early = rest.split_first().and_then(|(len, data)| data.get(..usize::from(*len)));

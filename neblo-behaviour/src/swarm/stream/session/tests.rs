@@ -313,7 +313,6 @@ fn a_first_message_is_worth_nothing_on_another_stream() {
     }
 }
 
-/// Peers of release 0.1 send messages without payload.
 #[test]
 fn a_handshake_without_payload_is_accepted() {
     let keys = SwarmKeys::new(libp2p_identity::Keypair::generate_ed25519());

@@ -129,7 +129,7 @@ impl World {
             match result {
                 Ok(submitted) => {
                     let token = submitted.complete_withdrawal(withdrawal);
-                    // Every fourth token is like those of release 0.2.4.
+                    // Every fourth token has no checksum, like those that users hold from release 0.2.4.
                     draft.token = Some(if number.is_multiple_of(4) { token } else { token.with_checksum(&CIRCLE) });
                     return Ok((submitted.batch().unwrap_or(due), submitted.has_second_copy()));
                 }
