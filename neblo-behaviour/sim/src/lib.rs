@@ -39,7 +39,6 @@ mod network;
 pub mod nodes;
 pub mod paths;
 mod queue;
-mod released;
 mod streams;
 pub mod traces;
 pub mod world;
@@ -151,11 +150,8 @@ pub struct Simulation {
     models_links: bool,
     requires_proofs: bool,
     finds_proofs: Arc<AtomicBool>,
-    ignores_early: bool,
     watcher: Option<Watcher>,
     filter: Option<Filter>,
-    /// Hosts that get no private frames.
-    old_hosts: Vec<u32>,
 
     // Results
     trace: Trace,
@@ -204,10 +200,8 @@ impl Simulation {
             models_links: false,
             requires_proofs: false,
             finds_proofs: Arc::new(AtomicBool::new(true)),
-            ignores_early: false,
             watcher: None,
             filter: None,
-            old_hosts: Vec::new(),
 
             trace: Trace::default(),
             events: Vec::new(),
@@ -284,11 +278,6 @@ impl Simulation {
         self.finds_proofs.store(found, Ordering::Relaxed);
     }
 
-    /// Makes all relays ignore the field `early` of streams, like relays of release 0.1.
-    pub fn ignore_early_streams(&mut self) {
-        self.ignores_early = true;
-    }
-
     /// Sets the start of the run, in seconds since 1970.
     pub fn begin_at(&mut self, unix: u64) {
         self.start = unix;
@@ -355,11 +344,6 @@ impl Simulation {
     /// Delivers only frames for which `passes` is true. This simulates hosts that withhold frames.
     pub fn filter_frames(&mut self, passes: impl FnMut(&Sent<'_>) -> bool + 'static) {
         self.filter = Some(Box::new(passes));
-    }
-
-    /// Withholds private frames from a host, as if it ran a release that skips them.
-    pub fn withhold_private_frames(&mut self, peer: u32) {
-        self.old_hosts.push(peer);
     }
 
     /// Returns all events since the last [`take_events`](Self::take_events).

@@ -47,6 +47,7 @@ mod relay;
 mod relay_table;
 mod renewal;
 mod repair;
+mod saved_relays;
 mod speeds;
 mod streams;
 #[cfg(test)]
@@ -64,7 +65,6 @@ use delayed_breaks::DelayedBreaks;
 pub(crate) use detours::DetourMessage;
 use detours::Detours;
 use ends::Ends;
-pub(crate) use first_relays::Draw;
 pub use first_relays::FirstRelays;
 pub use inspection::{odds_of_exposure, odds_of_exposure_to};
 pub use message::*;
@@ -89,8 +89,6 @@ use super::rate::{Limit, Rates};
 use super::seal::KeyCtx;
 use super::timers::TimerTable;
 use crate::address::OverlayAddr;
-
-former_names!(path);
 
 /// A subgroup as paths see it: its leader, and the members that may relay.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,6 +169,8 @@ pub enum PathEvent<P> {
         /// The request to it.
         header: StreamHeader,
     },
+    /// Send a message about a detour, in a frame of its own kind.
+    SendDetour { to: Contact<P>, message: DetourMessage<P> },
     /// Forward a stream.
     ForwardStream {
         stream: u64,
@@ -203,7 +203,7 @@ const OPENS_PER_NEIGHBOUR: Limit = Limit { per_second: 100, burst: 512 };
 /// Settings of paths.
 #[derive(Clone, Debug)]
 pub struct PathConfig {
-    /// The chance that a relay adds another relay. It counts only for paths of old nodes.
+    /// The chance that a relay adds another relay. It counts only for paths without a count.
     pub p: f64,
     /// Mean time before paths for searching and downloading start, and before they are replaced. `None` starts them at once and
     /// keeps them.

@@ -14,8 +14,8 @@ use libp2p_swarm::ConnectionId;
 use super::Behaviour;
 use super::link::HelloKind;
 use super::peer::{PeerKind, PeerState, Standing};
-use crate::protocol::interface::{Command, Refusal};
-use crate::protocol::node::{Hello, Input, LinkHello};
+use crate::protocol::interface::Refusal;
+use crate::protocol::node::{Hello, Input};
 use crate::swarm::connection::lane_queues::LaneQueues;
 use crate::swarm::connection::{Job, ReaderId};
 
@@ -42,7 +42,7 @@ pub(super) enum LinkEnd {
 /// Returns the peer if this input ends its established link.
 fn find_ended_peer(input: &Input<PeerId>) -> Option<PeerId> {
     match input {
-        Input::Disconnected(peer) | Input::Restarted(peer) | Input::Command(Command::EndLink { peer }) => Some(*peer),
+        Input::Disconnected(peer) | Input::Restarted(peer) | Input::LinkReset(peer) => Some(*peer),
         _ => None,
     }
 }
@@ -51,20 +51,16 @@ fn find_ended_peer(input: &Input<PeerId>) -> Option<PeerId> {
 fn is_from_link(input: &Input<PeerId>, peer: PeerId) -> bool {
     match input {
         Input::Received { from, .. }
-        | Input::Connected(from)
-        | Input::Command(
-            Command::ReceiveFrame { from, .. }
-            | Command::BeginLink { peer: from }
-            | Command::RecordConnection { peer: from, .. }
-            | Command::RecordKeepAlive { peer: from, .. },
-        ) => *from == peer,
+        | Input::LinkBegan(from)
+        | Input::Route { peer: from, .. }
+        | Input::KeepAlive { peer: from, .. } => *from == peer,
         _ => false,
     }
 }
 
 impl Behaviour {
     /// Handles the first frame of a peer's lane.
-    pub(super) fn on_hello(&mut self, peer: PeerId, connection: ConnectionId, reader: ReaderId, hello: &LinkHello) {
+    pub(super) fn on_hello(&mut self, peer: PeerId, connection: ConnectionId, reader: ReaderId, hello: &Hello) {
         let Some(carrier) = self.peers.get_mut(&peer).and_then(|state| state.connections.get_mut(&connection)) else {
             return;
         };
@@ -76,13 +72,18 @@ impl Behaviour {
             self.watchers.is_stale = true;
             return self.on_foreign(peer, connection);
         }
+        let Some(number) = hello.link else {
+            carrier.order(Job::CloseReader(reader));
+            return self.refuse_outdated(peer, connection);
+        };
         self.guest.circuits.on_hello(carrier, hello);
+        self.shared.outdated_peers.lock().forget(peer);
         self.record_clock(peer, connection, hello);
         if hello.features & Hello::TWIN != 0 {
             self.on_duplicate_reported(peer);
         }
         let is_of_present_process = self.check_incarnation(peer, connection, hello.incarnation);
-        let classify = |state: &PeerState| state.link.classify(hello);
+        let classify = |state: &PeerState| state.link.classify(number, hello.peer_link);
         if is_of_present_process && self.peers.get(&peer).map(classify) == Some(HelloKind::Next) {
             tracing::debug!("a peer has begun another link");
             self.end_link(peer, LinkEnd::Reset);
@@ -90,12 +91,25 @@ impl Behaviour {
         }
         let Some(state) = self.peers.get(&peer) else { return };
         if is_of_present_process && classify(state) == HelloKind::Current {
-            self.accept_lane(peer, connection, reader, hello);
+            self.accept_lane(peer, connection, reader, number, hello);
             self.dial_back(peer, connection, hello);
         } else if let Some(mailbox) = state.mailbox(connection) {
             // The peer ends its link when it notices this.
             mailbox.order(Job::CloseReader(reader));
         }
+    }
+
+    /// Refuses a peer whose `Hello` has no number for its link. Every release before 0.2.6 sends such a one, and no later one does.
+    ///
+    /// The peer then counts as one that does not speak NEBLO. So no other code meets these releases.
+    fn refuse_outdated(&mut self, peer: PeerId, connection: ConnectionId) {
+        tracing::debug!(%peer, "a peer runs a release before 0.2.6");
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        state.is_outdated = true;
+        if state.is_requested || self.node.has_pass(peer) {
+            self.shared.outdated_peers.lock().record(self.timers.now(), peer);
+        }
+        self.on_foreign(peer, connection);
     }
 
     /// Ends everything of a peer's former process, if it has restarted. Returns false if this Hello comes from the former one.
@@ -150,22 +164,18 @@ impl Behaviour {
     }
 
     /// Makes a peer's lane part of the present link. The first one establishes that.
-    fn accept_lane(&mut self, peer: PeerId, id: ConnectionId, reader: ReaderId, hello: &LinkHello) {
+    fn accept_lane(&mut self, peer: PeerId, id: ConnectionId, reader: ReaderId, number: u64, hello: &Hello) {
         let now = self.timers.now();
         let Some(state) = self.peers.get_mut(&peer) else { return };
         let Some(connection) = state.connections.get_mut(&id) else { return };
         let is_new_link = !state.link.is_established();
-        let is_first_lane = connection.readers.is_empty();
-        let start = state.link.accept(now, hello);
+        let start = hello.sent.unwrap_or(0);
+        state.link.accept(now, number, start);
         connection.readers.retain(|(former, _)| former.lane != reader.lane);
         connection.readers.push((reader, start));
         state.peer_frame_connection = Some(id);
-        if state.link.is_unnumbered() && is_first_lane {
-            self.inputs.push_back(Input::Connected(peer));
-        } else if is_new_link {
-            self.inputs.push_back(Input::Command(Command::BeginLink { peer }));
-        }
         if is_new_link {
+            self.inputs.push_back(Input::LinkBegan(peer));
             self.inputs.extend(connection.public_address.clone().map(|address| Input::Remote { peer, address }));
             if self.addresses.circuit_relays().contains(&peer) {
                 self.watch_circuit_relays();
@@ -233,10 +243,6 @@ impl Behaviour {
         for (_, request) in waiting {
             self.fail_request(request, reason);
         }
-        if link.is_unnumbered() && end == LinkEnd::Reset && self.closes_connections {
-            // Nothing else tells this peer.
-            self.retire_connections(peer);
-        }
         self.remove_if_unused(peer);
     }
 
@@ -248,11 +254,11 @@ impl Behaviour {
             _ if !is_established => return self.unreachable.extend(is_requested.then_some(peer)),
             LinkEnd::Closed => Input::Disconnected(peer),
             LinkEnd::Restarted => Input::Restarted(peer),
-            LinkEnd::Reset => Input::Command(Command::EndLink { peer }),
+            LinkEnd::Reset => Input::LinkReset(peer),
             LinkEnd::Unreachable | LinkEnd::NoRoom => {
                 let is_full = end == LinkEnd::NoRoom;
                 self.inputs.push_back(if is_full { Input::NoRoom(peer) } else { Input::Unreachable(peer) });
-                Input::Command(Command::EndLink { peer })
+                Input::LinkReset(peer)
             }
         };
         self.inputs.push_back(report);
