@@ -457,7 +457,7 @@ export const texts = {
     remove: 'Take invitation back',
     removeQuestion: 'This removes everybody who joined with this code, and everybody whom they invited.',
     closeCode: 'Close code',
-    closeQuestion: 'Everybody who joined with this code stays, and nobody else gets in. Friends with release 0.2.2 or earlier accept it until they upgrade.',
+    closeQuestion: 'Everybody who joined with this code stays, and nobody else gets in.',
     leaveOpen: 'Leave it open',
     closed: 'code closed',
     recovered: 'invited elsewhere, or after your backup',

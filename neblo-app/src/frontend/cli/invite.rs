@@ -109,7 +109,6 @@ async fn close_codes(env: &Env, code: String) -> Result<(), Problem> {
             (_, computers) => format!("closed code {}; the {computers} computers that came with it stay", code.number),
         });
     }
-    env.out.say("note: friends with release 0.2.2 or earlier still accept it, until they upgrade");
     note_if_alone(env, &client).await
 }
 
