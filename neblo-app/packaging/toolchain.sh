@@ -57,7 +57,7 @@ build_standard_library() {
         --manifest-path "$sysroot/lib/rustlib/src/rust/library/sysroot/Cargo.toml" --features "backtrace panic-unwind" \
         --target "$target" --target-dir "$sysroot/build" >&2
     mkdir -p "$libraries"
-    find "$sysroot/build/$target/release/deps" \( -name '*.rlib' -o -name '*.rmeta' \) -exec cp {} "$libraries" \;
+    find "$sysroot/build/$target/release" \( -name 'lib*-*.rlib' -o -name 'lib*-*.rmeta' \) -exec cp {} "$libraries" \;
     rm -rf "$sysroot/build"
 }
 

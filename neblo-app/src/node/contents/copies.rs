@@ -229,7 +229,9 @@ impl Copies {
 
     /// Names the entries that the last deletion has left, because the database does not know them.
     pub(in crate::node) fn describe_unknown(&self) -> Option<UnknownCopies> {
-        let names = self.unknown.lock().clone();
+        let mut names = self.unknown.lock().clone();
+        // The user may have moved them away since.
+        names.retain(|name| self.dir.join(name).symlink_metadata().is_ok());
         if names.is_empty() {
             return None;
         }

@@ -1,5 +1,7 @@
 //! Knows when ending a publication would destroy the last copy of a file: the node's own, or the one at a keeper.
 
+use std::time::Duration;
+
 use super::{Publications, ledger::Version, losses::FileState, scan::Scan, versions::Versions};
 use crate::{
     formats::codes::link::Kind,
@@ -8,6 +10,9 @@ use crate::{
     problem::{Code, NextStep, NodeProblem},
     storage::{content::Extras, traces::list_examples},
 };
+
+/// Time for looking at a user's files. She waits to take them back, so a slow drive counts as a missing one.
+const LOOK_WITHIN: Duration = Duration::from_secs(3);
 
 impl Publications {
     /// Whether the node got a publication from the page or from standard input, and so knows no file of its user.
@@ -56,10 +61,11 @@ impl Publications {
             return false;
         }
         let (publications, meant) = (self.clone(), version.clone());
-        match self.node.run_at(version.source_path(), move || publications.list_absent(&meant)).await {
+        let looking = self.node.run_at(version.source_path(), move || publications.list_absent(&meant));
+        match self.node.clock().timeout(LOOK_WITHIN, looking).await {
             // A cleaned copy outlasts its original.
-            Ok(absent) => absent.iter().any(|file| !file.is_proven || version.original.is_some()),
-            Err(_) => true,
+            Ok(Ok(absent)) => absent.iter().any(|file| !file.is_proven || version.original.is_some()),
+            Ok(Err(_)) | Err(_) => true,
         }
     }
 

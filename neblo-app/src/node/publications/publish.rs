@@ -80,7 +80,7 @@ impl Publications {
         let real_path = self.node.run_at(&path, move || Ok(at.canonicalize().unwrap_or(at))).await?;
         let _one_version_at_a_time = self.sources.paths.lock(&real_path).await;
         // Checked before the file is read, which may take long.
-        let checking = self.node.run_at(&real_path, {
+        let checking = self.node.run_in(&real_path, {
             let (path, real_path) = (path.clone(), real_path.clone());
             move || {
                 let earlier = Versions::read(publications.node.store(), &path, &real_path)?;

@@ -1,7 +1,7 @@
 //! Proves that a user has deleted or edited a file: the node has seen it on a drive, and that very drive lacks it now.
 //!
-//! A backup may be restored before the files that it names, even on the same drive. So a sighting counts only for the database's file
-//! that has saved it. All functions block on the disk.
+//! A backup may be restored before the files that it names, even on the same drive. A renamed home takes all files away from their paths.
+//! So a sighting counts only for the database's file that has saved it, at the same place. All functions block on the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -61,7 +61,10 @@ impl Sighting {
     }
 
     /// Stands in for a publication that has no sighting yet, but the place where it was published.
+    ///
+    /// Nothing says whether the database was restored since. So only that very folder counts, and not its whole drive.
     pub(crate) fn from_place(place: DriveLocation, database: &str) -> Self {
+        let place = DriveLocation { disk: None, drive: None, ..place };
         Self { database: database.to_owned(), drives: [(String::new(), place)].into(), unseen: BTreeSet::new() }
     }
 

@@ -115,6 +115,19 @@ mod tests {
     use crate::formats::metadata::Metadata;
 
     #[test]
+    fn a_database_has_another_mark_after_a_move_but_not_behind_a_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let [first, link, moved] = ["first", "link", "moved"].map(|name| dir.path().join(name));
+        let read_mark = |folder: &Path| Store::open(folder).unwrap().mark().to_owned();
+        std::fs::create_dir(&first).unwrap();
+        let mark = read_mark(&first);
+        std::os::unix::fs::symlink(&first, &link).unwrap();
+        assert_eq!(read_mark(&link), mark);
+        std::fs::rename(&first, &moved).unwrap();
+        assert_ne!(read_mark(&moved), mark);
+    }
+
+    #[test]
     fn a_directory_that_has_moved_under_schema_14_finds_its_copies() {
         let dir = tempfile::tempdir().unwrap();
         let db = Connection::open(dir.path().join(FILE_NAME)).unwrap();

@@ -130,7 +130,7 @@ struct Shared {
     path: PathBuf,
     /// The file at this path when it was opened.
     file: Id,
-    /// Tells that file from its copies, also after a restart of the computer.
+    /// The same across restarts of the computer, until the file is copied or moved.
     mark: String,
     connection: Mutex<Connection>,
     clock: Clock,
@@ -151,7 +151,7 @@ impl Store {
         log::set_foreign_log_aside(&path)?;
         let mut connection = connect(&path).map_err(|e| convert_error(&path, e))?;
         schema::prepare(&mut connection, &path)?;
-        let mark = format!("{} {}", file.1, read_creation_time(&path).unwrap_or_default());
+        let mark = mark_file(&path, file);
         let (connection, write_failure) = (Mutex::new(connection), Mutex::default());
         Ok(Self { shared: Arc::new(Shared { path, file, mark, connection, clock, write_failure }) })
     }
@@ -192,7 +192,7 @@ impl Store {
         Some(failure)
     }
 
-    /// Identifies the file of the database. A restored backup has another mark.
+    /// Identifies the file of the database. A restored backup has another mark, and so has a moved directory.
     pub(crate) fn mark(&self) -> &str {
         &self.shared.mark
     }
@@ -343,6 +343,13 @@ fn is_full(path: &Path) -> bool {
     let dir = find_folder(path);
     let room = fs4::available_space(dir).and_then(|free| Ok((free, fs4::total_space(dir)?)));
     room.is_ok_and(|(free, total)| total > 0 && free < 64 << 10)
+}
+
+/// Derives a text that differs for a copy of a file, and for the same file in another place.
+fn mark_file(path: &Path, (_, inode): Id) -> String {
+    let created = read_creation_time(path).unwrap_or_default();
+    let place = blake3::hash(&encode_path(&path.canonicalize().unwrap_or_default()));
+    format!("{inode} {created} {:.16}", place.to_hex())
 }
 
 /// Creates the file readable only by its owner, because it holds the keys of publications.
