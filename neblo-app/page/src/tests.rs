@@ -40,7 +40,8 @@ impl Site {
     }
 
     async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Response {
-        let request = headers.iter().fold(Request::get(path), |request, (name, value)| request.header(*name, *value));
+        let request =
+            headers.iter().fold(Request::get(path), |request, (name, value)| request.header(*name, value.as_bytes()));
         self.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap()
     }
 
