@@ -155,9 +155,9 @@ impl Autostart {
         self.file.exists()
     }
 
-    /// Lets the file of an earlier release allow the time for an orderly end. launchd reads it at the next login.
+    /// Adds the stop timeout to an installed service file that lacks it. launchd reads the file at the next login.
     pub(super) fn allow_launchd_time(&self) -> Result<(), Problem> {
-        let Ok(before) = std::fs::read_to_string(&self.file) else { return Ok(()) };
+        let Some(before) = read(&self.file)? else { return Ok(()) };
         let after = launchd::allow_time(&before);
         if after == before { Ok(()) } else { save(&self.file, &after) }
     }
@@ -280,14 +280,20 @@ fn path_text(path: &Path) -> Result<String, Problem> {
 
 /// Writes or updates the file of a service, and returns its text.
 fn save_unit(file: &Path, unit: &Unit) -> Result<String, Problem> {
-    let text = match std::fs::read_to_string(file) {
-        Ok(before) if !before.is_empty() => (MANAGER.update)(&before, unit),
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(Problem::failed(format!("cannot read {}: {error}", file.display())));
-        }
+    let text = match read(file)? {
+        Some(before) if !before.is_empty() => (MANAGER.update)(&before, unit),
         _ => (MANAGER.text)(unit),
     };
     save(file, &text).map(|()| text)
+}
+
+/// Returns the text of a service file, or `None` if there is no such file.
+fn read(file: &Path) -> Result<Option<String>, Problem> {
+    match std::fs::read_to_string(file) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Problem::failed(format!("cannot read {}: {error}", file.display()))),
+    }
 }
 
 fn save(file: &Path, text: &str) -> Result<(), Problem> {
