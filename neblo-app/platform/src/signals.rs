@@ -18,7 +18,7 @@ use windows::{Hangup, Interrupt};
 /// Signals within this time count as one.
 const REPEATED_WITHIN: Duration = Duration::from_secs(1);
 
-/// Longest time that an orderly end takes. Whoever waits for one should allow it.
+/// Upper limit for an orderly shutdown. Supervisors should wait this long before they kill the process.
 pub const ENDS_WITHIN: Duration = Duration::from_secs(90);
 
 /// Whether the input that [`end_with_input`] watches has ended.

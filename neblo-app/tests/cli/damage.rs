@@ -118,7 +118,7 @@ fn a_file_that_the_node_may_not_use_is_named_with_the_remedy() {
     let dir = tempdir().unwrap();
     let (program, data) = (dir.path().join("neblo"), dir.path().join("data"));
     let is_root = rustix::process::getuid().is_root();
-    // That user may not reach the folder of the build.
+    // The user `nobody` may have no access to the build folder.
     let built = env!("CARGO_BIN_EXE_neblo");
     fs::hard_link(built, &program).or_else(|_| fs::copy(built, &program).map(drop)).unwrap();
     if is_root {

@@ -44,7 +44,7 @@ impl RenamedFiles {
     }
 }
 
-/// What has become of a published file.
+/// The state of a published file on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FileState {
     Intact,

@@ -72,7 +72,7 @@ impl Asked {
 fn list_surroundings(centre: &Path, asked: &Asked, clock: &Clock) -> BTreeMap<u64, PathBuf> {
     let mut paths = BTreeMap::new();
     let Ok((device, _)) = identify(centre) else { return paths };
-    // Nothing moves to another drive and keeps its inode. That drive may hang, so the search does not touch it.
+    // The search skips other drives. They may hang, and a file that moved there has a new inode anyway.
     let mounts = BTreeSet::from_iter(list_mounts());
     let above: BTreeSet<_> = centre.ancestors().take(MAX_LEVELS_UP + 1).collect();
     let mut folders = VecDeque::from([centre.to_owned()]);

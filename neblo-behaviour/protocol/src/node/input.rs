@@ -51,7 +51,7 @@ pub enum Input<P> {
     Unreachable(P),
     /// A limit or an [`Obstacle`] allows no connection to a peer now, so frames to it are lost.
     NoRoom(P),
-    /// What keeps this node from a peer, or that nothing does any more (design D49).
+    /// Why this node cannot connect to a peer. `None` clears the obstacle (design D49).
     Obstacle { peer: P, obstacle: Option<Obstacle> },
     /// Whether the swarm has room for further peers. The node assumes that at first.
     Room { has_room: bool },

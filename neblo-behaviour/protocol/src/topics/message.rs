@@ -190,7 +190,7 @@ record! {
         /// The one that has answered last. Without one, the author's call has failed, and the node does not repeat it.
         4 => taken_by: Option<HolderTag>,
         5 => allow_weak: bool,
-        /// A holder has taken it whose receipt names no state. That one will write no release list.
+        /// Whether a holder sent a receipt without a state. Such a holder writes no release list.
         6 => has_old_holder: bool,
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::swarm::clock::Clock;
 
 /// Pause after which other nodes have declared this one dead. Tuned by hand: they do so within about ten seconds.
-/// Setting the clock counts the same, in either direction. That costs only new connections, whose Hellos tell the network's time again.
+/// A clock jump in either direction counts as a sleep too. The node then reconnects, and learns the network's time from the new Hellos.
 const ASLEEP: Duration = Duration::from_secs(20);
 /// Interval at which a node with peers looks at the clocks. Tuned by hand: its user notices no such delay after opening a laptop.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
