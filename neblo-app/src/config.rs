@@ -4,7 +4,6 @@ mod file;
 mod ipfs;
 mod memory;
 mod mistakes;
-mod released;
 pub(crate) mod settings;
 
 use std::net::IpAddr;
@@ -15,57 +14,69 @@ use neblo_host::circle::Network;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    formats::{
-        codes::address::{self, check_announce},
-        units::Cap,
-    },
+    formats::codes::address::{self, check_announce},
     problem::{Code, Problem},
 };
 
-pub use self::released::{Config, Limits, Paths};
 use self::{ipfs::Ipfs, mistakes::explain_error};
-pub use crate::formats::codes::address::{bootstrap_peer, check_listen};
-pub use crate::formats::network::{NetworkSecret, Policy, USUAL_SUBGROUP_SIZE, check_network};
-pub use neblo_host::address::default_listen;
+pub(crate) use crate::formats::codes::address::{bootstrap_peer, check_listen};
+pub(crate) use crate::formats::network::{USUAL_SUBGROUP_SIZE, check_network};
+pub use crate::formats::{
+    network::{NetworkSecret, Policy},
+    units::Cap,
+};
+pub(crate) use neblo_host::address::default_listen;
 
 /// Name of the config file in the data directory.
-pub const CONFIG_FILE: &str = "neblo.toml";
+pub(crate) const CONFIG_FILE: &str = "neblo.toml";
 
 /// Fewest connections that keep ring and paths.
-pub const MIN_CONNECTIONS: u32 = 16;
+pub(crate) const MIN_CONNECTIONS: u32 = 16;
 pub(crate) use self::memory::MemoryShares;
 
 /// Least memory for others. The idle connections of a full node take half of it.
 const MIN_MEMORY: u64 = 64 << 20;
 
-/// All settings of a node. Those that [`Config`] has too are documented there.
+/// Settings of a node. They begin with [`Config::load`], so that a node keeps the protections of its data directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Settings {
-    pub(crate) network: String,
-    pub(crate) secret: Option<NetworkSecret>,
+#[serde(default = "Config::default", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Config {
+    /// Name of the network. Nodes of different networks never connect.
+    pub network: String,
+    /// The secret of a closed network. Only people with an invitation have it.
+    pub secret: Option<NetworkSecret>,
+    /// Addresses to listen on. Port 0 takes a free port and keeps it across restarts.
     #[serde(deserialize_with = "address::deserialize_all")]
-    pub(crate) listen: Vec<Multiaddr>,
+    pub listen: Vec<Multiaddr>,
+    /// Members of the network to join through, each ending in `/p2p/<peer id>`.
     #[serde(deserialize_with = "address::deserialize_all")]
-    pub(crate) bootstrap: Vec<Multiaddr>,
+    pub bootstrap: Vec<Multiaddr>,
+    /// Addresses at which others reach this node from outside, such as a forwarded port.
     #[serde(deserialize_with = "address::deserialize_all")]
-    pub(crate) announce: Vec<Multiaddr>,
+    pub announce: Vec<Multiaddr>,
     /// The only network interface that the node uses.
-    pub(crate) interface: Option<String>,
+    pub interface: Option<String>,
     /// Whether the node asks no router, and names no address of its own.
-    pub(crate) hide_home: bool,
+    pub hide_home: bool,
     /// Whether a node that has joined through a VPN also runs without one.
-    pub(crate) without_vpn: bool,
-    pub(crate) lan: bool,
-    pub(crate) subgroup_size: usize,
-    pub(crate) join_cost: u8,
-    pub(crate) paths: PathSettings,
-    pub(crate) limits: LimitSettings,
+    pub without_vpn: bool,
+    /// Whether to find nodes on the home network by mDNS. It shows this node's peer id to everyone there.
+    pub lan: bool,
+    /// Number of members at which a subgroup is full, 2 to 150.
+    pub subgroup_size: usize,
+    /// Difficulty of the weekly proof of work in bits, 0 to 30. The whole network must use the same value.
+    pub join_cost: u8,
+    /// Settings for paths.
+    pub paths: Paths,
+    /// Limits.
+    pub limits: Limits,
     pub(crate) ipfs: Ipfs,
 }
 
-impl Default for Settings {
-    fn default() -> Self {
+impl Config {
+    /// The settings of an empty data directory.
+    pub(crate) fn default() -> Self {
         Self {
             network: "neblo".into(),
             secret: None,
@@ -78,8 +89,8 @@ impl Default for Settings {
             lan: false,
             subgroup_size: USUAL_SUBGROUP_SIZE,
             join_cost: neblo_behaviour::protocol::cost::USUAL_JOIN_COST,
-            paths: PathSettings::default(),
-            limits: LimitSettings::default(),
+            paths: Paths::default(),
+            limits: Limits::default(),
             ipfs: Ipfs::default(),
         }
     }
@@ -88,26 +99,45 @@ impl Default for Settings {
 /// Settings for building paths.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct PathSettings {
-    pub(crate) policy: Policy,
-    pub(crate) p: f64,
-    pub(crate) ttl: u8,
-    pub(crate) timer: u64,
-    pub(crate) second_path: bool,
-    pub(crate) search_anew: u64,
-    pub(crate) return_within: u64,
-    pub(crate) allow_weak: Option<bool>,
+#[non_exhaustive]
+pub struct Paths {
+    /// `hardened`, or `paper` for the paper's exact mechanism, which leaks requesters and publishers in ways that
+    /// `hardened` prevents. Nodes of different policies never connect.
+    pub policy: Policy,
+    /// Probability, 0 to 0.95, that a relay passes a path on to another relay instead of the leader. It matters only
+    /// under the paper's policy. All other paths have at most three relays (design D10).
+    pub p: f64,
+    /// Longest path. Only for the paper's policy.
+    pub ttl: u8,
+    /// Seconds between checks of the paths through this node. Only for the paper's policy.
+    pub timer: u64,
+    /// Whether to publish over a second path with another first relay. Downloads then continue without a pause when one
+    /// path breaks. But two peers instead of one know that this node publishes or searches. Only for the hardened
+    /// policy.
+    pub second_path: bool,
+    /// Average seconds until this node starts or replaces its paths for searching and downloading. A path that is
+    /// needed earlier starts earlier. Random times keep the leader from linking these paths to the node. With 0 they
+    /// start at once and are never replaced. Only for the hardened policy.
+    pub search_anew: u64,
+    /// After a start, earlier publications, downloads and exposed services return within so many seconds, at random
+    /// times. The leader sees who joins meanwhile. A longer time hides this node among more of them.
+    ///
+    /// If a circle no longer lists a publication or service, it returns within two minutes, unless this is 0.
+    pub return_within: u64,
+    /// Whether to share while fewer than four computers are here. The others can then tell what this node does. Without a value, commands
+    /// in a terminal ask once.
+    pub allow_weak: Option<bool>,
     /// Seconds between two batches, and from 1970 to the first. All members of a circle need the same.
     pub(crate) batch_every: u64,
     pub(crate) batch_offset: u64,
 }
 
-/// Longest [`PathSettings::return_within`]: a day.
+/// Longest [`Paths::return_within`]: a day.
 const MAX_RETURN_WITHIN: u64 = 86_400;
-/// Longest [`PathSettings::batch_every`]: a week.
+/// Longest [`Paths::batch_every`]: a week.
 const MAX_BATCH_EVERY: u64 = 7 * 86_400;
 
-impl PathSettings {
+impl Paths {
     pub(crate) fn describe_batches(&self) -> neblo_behaviour::topic::BatchSchedule {
         let [period, offset] = [self.batch_every, self.batch_offset].map(std::time::Duration::from_secs);
         neblo_behaviour::topic::BatchSchedule::new(period, offset)
@@ -126,7 +156,7 @@ impl PathSettings {
     }
 }
 
-impl Default for PathSettings {
+impl Default for Paths {
     fn default() -> Self {
         let policy = neblo_behaviour::PathPolicy::hardened();
         Self {
@@ -148,19 +178,27 @@ impl Default for PathSettings {
 /// Limits of a node. With the defaults, a node at home goes unnoticed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct LimitSettings {
-    pub(crate) relay: bool,
-    pub(crate) connections: u32,
-    pub(crate) relayed_streams: usize,
-    pub(crate) relayed_rate: Cap,
-    pub(crate) upload_rate: Cap,
-    pub(crate) download_rate: Cap,
-    pub(crate) disk: Cap,
+#[non_exhaustive]
+pub struct Limits {
+    /// Whether this node relays for home nodes while it is dialable.
+    pub relay: bool,
+    /// Most connections, counting both directions.
+    pub connections: u32,
+    /// Most concurrent streams relayed for others.
+    pub relayed_streams: usize,
+    /// Most bytes a second relayed for others. Circuits of home nodes have this limit too, but keep it only on average.
+    pub relayed_rate: Cap,
+    /// Most bytes a second uploaded from this node's publications.
+    pub upload_rate: Cap,
+    /// Most bytes a second for downloads.
+    pub download_rate: Cap,
+    /// Most bytes on disk for all unfinished and failed downloads, in any folder.
+    pub disk: Cap,
     /// Most bytes in all buffers that others can fill.
-    pub(crate) memory: Cap,
+    pub memory: Cap,
 }
 
-impl Default for LimitSettings {
+impl Default for Limits {
     fn default() -> Self {
         Self {
             relay: true,
@@ -196,9 +234,9 @@ pub struct Overrides {
     pub path_policy: Option<Policy>,
 }
 
-impl Settings {
+impl Config {
     /// Loads the settings of the node in `data_dir`. A missing file is an error only if the command line names it.
-    pub(crate) fn load(data_dir: &Path, over: Overrides) -> Result<Self, Problem> {
+    pub fn load(data_dir: &Path, over: Overrides) -> Result<Self, Problem> {
         let (path, named) = match over.file {
             Some(path) => (path, true),
             None => (data_dir.join(CONFIG_FILE), false),
@@ -245,7 +283,7 @@ impl Settings {
     }
 
     /// Checks the values of the settings.
-    pub(crate) fn check(&self) -> Result<(), Problem> {
+    pub fn check(&self) -> Result<(), Problem> {
         check_network(&self.network)?;
         if !(2..=150).contains(&self.subgroup_size) {
             return Err(Problem::usage(format!("a subgroup of {} members is not possible", self.subgroup_size))
@@ -331,17 +369,17 @@ mod tests {
     use super::*;
     use neblo_fuzz::{Run, fuzz_tests};
 
-    fn parse(text: &str) -> Result<Settings, Problem> {
-        let config = Settings::parse(text, Path::new("neblo.toml"))?;
+    fn parse(text: &str) -> Result<Config, Problem> {
+        let config = Config::parse(text, Path::new("neblo.toml"))?;
         config.check()?;
         Ok(config)
     }
 
     #[test]
     fn an_empty_file_gives_the_defaults_and_they_survive_toml() {
-        assert_eq!(parse("").unwrap(), Settings::default());
-        let text = toml::to_string(&Settings::default()).unwrap();
-        assert_eq!(parse(&text).unwrap(), Settings::default());
+        assert_eq!(parse("").unwrap(), Config::default());
+        let text = toml::to_string(&Config::default()).unwrap();
+        assert_eq!(parse(&text).unwrap(), Config::default());
     }
 
     #[test]
@@ -467,7 +505,7 @@ mod tests {
     }
 
     fn fuzz(run: Run) {
-        let usual = toml::to_string(&Settings::default()).unwrap();
+        let usual = toml::to_string(&Config::default()).unwrap();
         let short = "network = \"chess\"\nlan = true\n[paths]\np = 0.5\n[limits]\ndisk = \"2 GiB\"\n".to_owned();
         run.fuzz_text("settings", &[usual, short], |text| {
             let Ok(config) = parse(text) else { return false };

@@ -12,18 +12,18 @@ mod streams;
 
 pub mod config;
 pub mod problem;
-mod released;
 mod tasks;
 
 // These paths are for programs. Inside the crate, code imports by the real ones.
-pub use formats::codes::{address, invitation, link};
-pub use formats::{metadata, names, pasted, query, units};
-#[cfg(feature = "commands")]
-pub use frontend::cli;
-#[cfg(feature = "demo")]
-pub use frontend::demo;
 pub use frontend::{api, files, files::Files, output};
 pub use neblo_behaviour;
 pub use problem::Problem;
-pub use storage::{content, index, store};
-pub use streams::{transfer, tunnel};
+
+/// What only the program `neblo`, its tests and its benchmarks need. No promise covers it.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::formats::codes::connect::ConnectLink;
+    pub use crate::frontend::api::server::{bind, serve};
+    #[cfg(feature = "commands")]
+    pub use crate::frontend::cli::{command, main};
+}

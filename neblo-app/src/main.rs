@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     keep_freed_memory();
-    neblo_platform::process::run_main(neblo_app::cli::main)
+    neblo_platform::process::run_main(neblo_app::internal::main)
 }
 
 /// Makes glibc keep up to 8 MiB of freed memory for each thread, twice the size of the largest block that it has freed.

@@ -7,13 +7,11 @@ pub mod descriptors;
 #[cfg(feature = "desktop")]
 pub mod desktop;
 pub mod disks;
-pub mod durable;
 pub mod file_id;
 pub mod memory;
 #[cfg(feature = "namespace")]
 pub mod namespace;
 pub mod paths;
-pub mod ports;
 pub mod positioned;
 #[cfg(feature = "desktop")]
 pub mod process;

@@ -74,11 +74,6 @@ pub fn create_private_options() -> OpenOptions {
     options
 }
 
-/// Replaces a file. A new one is for its owner alone. It is only for programs of earlier releases.
-pub fn write_private_file(path: &Path, text: &str) -> io::Result<()> {
-    neblo_durable::replace_file(path, text.as_bytes())
-}
-
 /// Gives temporary files the rights of any other new file of this user.
 pub fn use_usual_rights(builder: &mut tempfile::Builder<'_, '_>) {
     // The system removes the rights that the user does not want to give.

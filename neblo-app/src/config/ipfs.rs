@@ -45,15 +45,15 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Settings;
+    use crate::config::Config;
 
     #[test]
     fn meeting_is_off_until_the_file_turns_it_on() {
         let path = Path::new("neblo.toml");
-        let usual = Settings::parse("lan = true", path).unwrap().ipfs;
+        let usual = Config::parse("lan = true", path).unwrap().ipfs;
         assert!(!usual.is_on() && usual.bootstrap.len() == PUBLIC_BOOTSTRAP.len());
         let text = "lan = true\n[ipfs]\nmeet = true\nbootstrap = []\n";
-        let open = Settings::parse(text, path).unwrap();
+        let open = Config::parse(text, path).unwrap();
         assert!(open.ipfs.is_on() && open.ipfs.bootstrap.is_empty());
         assert!(open.lan && open.check_meeting().unwrap_err().message.contains("no secret"));
     }
@@ -63,7 +63,7 @@ mod tests {
         for (text, says) in
             [("[ipfs]\nmet = true", "line 2"), ("[ipfs]\nbootstrap = [\"/ip4/192.0.2.7/tcp/1\"]", "name a peer")]
         {
-            let problem = Settings::parse(text, Path::new("neblo.toml")).unwrap_err();
+            let problem = Config::parse(text, Path::new("neblo.toml")).unwrap_err();
             assert!(problem.message.contains(says), "{}", problem.message);
         }
     }

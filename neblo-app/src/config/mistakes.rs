@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use super::Settings;
+use super::Config;
 use crate::{formats::pasted::is_stray, problem::Problem};
 
 /// Most letters and digits in a row that a message shows. Half a secret has 13.
@@ -68,7 +68,7 @@ fn next_step(text: &str, error: &toml::de::Error) -> &'static str {
 
 /// Tells where a setting belongs that is in the wrong part of the file.
 fn find_place(name: &str) -> Option<&'static str> {
-    let all = toml::Value::try_from(Settings::default()).ok()?;
+    let all = toml::Value::try_from(Config::default()).ok()?;
     let is_in = |part: &str| all.get(part).is_some_and(|part| part.get(name).is_some());
     match name {
         "meet" => Some("move it below a line `[ipfs]`"),

@@ -10,7 +10,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, Value};
 
 use crate::{
     config::{
-        Policy, Settings,
+        Config, Policy,
         file::{advise, read},
         mistakes::describe_mistake,
     },
@@ -32,17 +32,17 @@ pub(crate) fn named_network(path: &Path) -> Result<Option<String>, Problem> {
 /// The settings shared by all nodes of a network, and peers to join through.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Shared {
-    /// See [`Settings::network`].
+    /// See [`Config::network`].
     pub(crate) network: String,
-    /// See [`Settings::secret`].
+    /// See [`Config::secret`].
     pub(crate) secret: Option<NetworkSecret>,
-    /// See [`Settings::join_cost`].
+    /// See [`Config::join_cost`].
     pub(crate) join_cost: u8,
-    /// See [`Settings::subgroup_size`].
+    /// See [`Config::subgroup_size`].
     pub(crate) subgroup_size: u8,
     /// See [`crate::config::Paths::policy`].
     pub(crate) policy: Policy,
-    /// Added to [`Settings::bootstrap`].
+    /// Added to [`Config::bootstrap`].
     pub(crate) bootstrap: Vec<Multiaddr>,
 }
 
@@ -90,7 +90,7 @@ fn change_file(path: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<(),
     let _alone = CHANGING.lock();
     let before = read(path)?.unwrap_or_default();
     // Refuses to change an invalid file.
-    Settings::parse(&before, path)?;
+    Config::parse(&before, path)?;
     let after = change_text(&before, change).map_err(|error| {
         let mistake = describe_mistake(&before.replace("\r\n", "\n"), error.span(), error.message());
         Problem::usage(format!("config {}: {mistake}", path.display())).hint("correct the file, then try again")
@@ -208,7 +208,7 @@ mod tests {
         let path = dir.path().join("neblo.toml");
         save(&path, &shared()).unwrap();
         let text = read(&path).unwrap().unwrap();
-        let config = Settings::parse(&text, &path).unwrap();
+        let config = Config::parse(&text, &path).unwrap();
         assert_eq!((config.network.as_str(), config.join_cost, config.subgroup_size), ("chess", 12, 75));
         assert_eq!(config.secret, shared().secret);
         assert_eq!((config.bootstrap, config.paths.policy), (vec![address(1)], Policy::Hardened));
@@ -230,7 +230,7 @@ mod tests {
             assert!(text.contains(kept), "{kept:?} in {text}");
         }
         assert_eq!(text.matches('\n').count(), text.matches("\r\n").count());
-        let config = Settings::parse(&text, &path).unwrap();
+        let config = Config::parse(&text, &path).unwrap();
         assert_eq!(config.bootstrap, [address(1), address(2)]);
         assert_eq!(config.limits.connections, 64);
         save(&path, &shared()).unwrap();
@@ -264,13 +264,13 @@ mod tests {
         let utf16 = "\u{feff}lan = true\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         run.fuzz("settings file", &[text.into(), utf16], |bytes| {
             let path = Path::new("neblo.toml");
-            let before = decode(bytes).and_then(|text| Some((Settings::parse(&text, path).ok()?, text)));
+            let before = decode(bytes).and_then(|text| Some((Config::parse(&text, path).ok()?, text)));
             let Some((before, Ok(text))) =
                 before.map(|(before, text)| (before, change_text(&text, |document| set_shared(document, &shared()))))
             else {
                 return false;
             };
-            let after = Settings::parse(&text, path).unwrap();
+            let after = Config::parse(&text, path).unwrap();
             assert_eq!((after.network.as_str(), after.join_cost), ("chess", 12));
             assert_eq!((after.lan, after.limits, after.listen), (before.lan, before.limits, before.listen));
             true

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The reason why encoding or decoding failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct CborError(String);
+pub(crate) struct CborError(String);
 
 impl CborError {
     pub(crate) fn malformed(reason: impl std::fmt::Display) -> Self {
@@ -44,7 +44,7 @@ pub(crate) fn check_len(len: usize, max: usize) -> Result<(), CborError> {
     Ok(())
 }
 
-/// Adds a key to an encoded map. Earlier releases skip keys that they do not know.
+/// Adds a key to an encoded map. Readers skip keys that they do not know.
 pub(crate) fn add_key<T: Serialize>(map: &[u8], key: &str, value: &T, max: usize) -> Result<Vec<u8>, CborError> {
     let Value::Map(mut fields) = decode(map, max)? else { return Err(CborError::malformed("it is no map")) };
     fields.push((Value::Text(key.to_owned()), decode(&encode(value, max)?, max)?));

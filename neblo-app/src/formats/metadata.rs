@@ -22,17 +22,17 @@ use crate::formats::{
 };
 
 /// Most tags of one publication.
-pub const MAX_TAGS: usize = 32;
+pub(crate) const MAX_TAGS: usize = 32;
 /// Longest tag key in bytes.
-pub const MAX_TAG_KEY: usize = 64;
+pub(crate) const MAX_TAG_KEY: usize = 64;
 /// Longest tag value in bytes.
-pub const MAX_TAG_VALUE: usize = 256;
+pub(crate) const MAX_TAG_VALUE: usize = 256;
 /// Longest media type in bytes.
-pub const MAX_MEDIA_TYPE: usize = 127;
+pub(crate) const MAX_MEDIA_TYPE: usize = 127;
 /// Longest encoding in bytes.
-pub const MAX_ENCODED: usize = 8 * 1024;
+pub(crate) const MAX_ENCODED: usize = 8 * 1024;
 
-/// Key of the day from which on the publisher shares it. Earlier releases ignore it.
+/// Key of the day from which on the publisher shares it.
 const SINCE: &str = "d";
 
 /// Media type of a folder.
@@ -43,7 +43,7 @@ pub(crate) const SERVICE: &str = "application/vnd.neblo.service";
 
 /// Metadata of one publication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Metadata {
+pub(crate) struct Metadata {
     /// File or folder name.
     #[serde(rename = "n")]
     pub name: String,
@@ -69,7 +69,7 @@ pub struct Metadata {
 
 /// The reason why metadata is invalid.
 #[derive(Debug, thiserror::Error)]
-pub enum MetadataError {
+pub(crate) enum MetadataError {
     /// The name is not a valid file name.
     #[error("invalid name: {0}; choose another with --name")]
     Name(#[from] NameError),
@@ -97,13 +97,13 @@ pub enum MetadataError {
 
 impl Metadata {
     /// Creates metadata of a file. The extension determines the media type.
-    pub fn file(name: String, root: Root, len: u64) -> Self {
+    pub(crate) fn file(name: String, root: Root, len: u64) -> Self {
         let media_type = media_type_of(&name);
         Metadata { name, size: len, len, media_type, tags: BTreeMap::new(), kind: Kind::File, root }
     }
 
     /// Creates metadata of a collection. `len` is the length of its manifest, `size` the total size of its files.
-    pub fn collection(name: String, root: Root, len: u64, size: u64) -> Self {
+    pub(crate) fn collection(name: String, root: Root, len: u64, size: u64) -> Self {
         Metadata {
             name,
             size,
@@ -116,7 +116,7 @@ impl Metadata {
     }
 
     /// Checks all limits.
-    pub fn check(&self) -> Result<(), MetadataError> {
+    pub(crate) fn check(&self) -> Result<(), MetadataError> {
         check_name(&self.name)?;
         check_media_type(&self.media_type)?;
         if self.tags.len() > MAX_TAGS {
@@ -134,7 +134,7 @@ impl Metadata {
     }
 
     /// Encodes the metadata for an announcement.
-    pub fn encode(&self) -> Result<Vec<u8>, MetadataError> {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, MetadataError> {
         self.check()?;
         Ok(cbor::encode(self, MAX_ENCODED)?)
     }
@@ -156,7 +156,7 @@ impl Metadata {
     }
 
     /// Decodes and checks untrusted metadata.
-    pub fn decode(bytes: &[u8]) -> Result<Self, MetadataError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, MetadataError> {
         let metadata: Metadata = cbor::decode(bytes, MAX_ENCODED)?;
         metadata.check()?;
         Ok(metadata)
@@ -173,18 +173,18 @@ impl Metadata {
     }
 
     /// The link to this content in `network`.
-    pub fn link(&self, network: &str) -> Link {
+    pub(crate) fn link(&self, network: &str) -> Link {
         Link { network: network.to_owned(), root: self.root, len: self.len, name: self.name.clone(), kind: self.kind }
     }
 }
 
 /// Guesses the media type from the extension of `name`.
-pub fn media_type_of(name: &str) -> String {
+pub(crate) fn media_type_of(name: &str) -> String {
     mime_guess::from_path(name).first_or_octet_stream().essence_str().to_owned()
 }
 
 /// Lower-case extension of `name`; empty if it has none.
-pub fn extension_of(name: &str) -> String {
+pub(crate) fn extension_of(name: &str) -> String {
     match name.rsplit_once('.') {
         Some((stem, extension)) if !stem.is_empty() => extension.to_lowercase(),
         _ => String::new(),
@@ -192,7 +192,7 @@ pub fn extension_of(name: &str) -> String {
 }
 
 /// Checks one tag.
-pub fn check_tag(key: &str, value: &str) -> Result<(), MetadataError> {
+pub(crate) fn check_tag(key: &str, value: &str) -> Result<(), MetadataError> {
     let bad = |text: &str, max: usize| text.is_empty() || text.len() > max || text.chars().any(is_deceptive);
     if bad(key, MAX_TAG_KEY) || bad(value, MAX_TAG_VALUE) {
         return Err(MetadataError::Tag { key: key.chars().take(MAX_TAG_KEY).collect() });

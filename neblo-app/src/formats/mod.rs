@@ -3,11 +3,11 @@
 pub(crate) mod cbor;
 pub(crate) mod codes;
 pub(crate) mod media;
-pub mod metadata;
-pub mod names;
+pub(crate) mod metadata;
+pub(crate) mod names;
 pub(crate) mod network;
-pub mod pasted;
-pub mod query;
+pub(crate) mod pasted;
+pub(crate) mod query;
 pub(crate) mod root;
 pub(crate) mod spelling;
-pub mod units;
+pub(crate) mod units;

@@ -14,13 +14,13 @@ pub(crate) use neblo_host::code::pasted::is_deceptive;
 use crate::formats::{pasted::is_invisible, spelling::compose};
 
 /// Longest file name in bytes, as in common file systems.
-pub const MAX_NAME: usize = 255;
+pub(crate) const MAX_NAME: usize = 255;
 /// Longest relative path inside a collection, in bytes.
-pub const MAX_PATH: usize = 1024;
+pub(crate) const MAX_PATH: usize = 1024;
 
 /// The reason why a name or path is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NameError {
+pub(crate) enum NameError {
     /// It is empty.
     #[error("the name is empty")]
     Empty,
@@ -44,7 +44,7 @@ pub enum NameError {
 }
 
 /// Checks a file name. It must be safe to append to a folder's path and to print on a terminal.
-pub fn check_name(name: &str) -> Result<(), NameError> {
+pub(crate) fn check_name(name: &str) -> Result<(), NameError> {
     if name.is_empty() {
         return Err(NameError::Empty);
     }
@@ -61,7 +61,7 @@ pub fn check_name(name: &str) -> Result<(), NameError> {
 }
 
 /// Checks a relative path. Each part between `/` must be a safe file name.
-pub fn check_relative_path(path: &str) -> Result<(), NameError> {
+pub(crate) fn check_relative_path(path: &str) -> Result<(), NameError> {
     if path.is_empty() {
         return Err(NameError::Empty);
     }

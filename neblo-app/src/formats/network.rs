@@ -26,7 +26,7 @@ impl Policy {
 }
 
 /// Refuses invalid network names.
-pub fn check_network(name: &str) -> Result<(), Problem> {
+pub(crate) fn check_network(name: &str) -> Result<(), Problem> {
     if !is_network_name(name) {
         return Err(Problem::usage(format!("{name:?} is not a valid network name"))
             .hint("use 1 to 64 letters, digits, `-`, `_` and `.`"));

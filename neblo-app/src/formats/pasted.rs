@@ -1,6 +1,6 @@
 //! Cleans up pasted codes, addresses and links after mail, chats and documents changed them.
 
-pub use neblo_host::code::pasted::clean;
+pub(crate) use neblo_host::code::pasted::clean;
 pub(crate) use neblo_host::code::pasted::{is_invisible, is_stray};
 use neblo_host::code::pasted::{plain_hyphen, remove_colours};
 

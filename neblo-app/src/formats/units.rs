@@ -83,7 +83,7 @@ impl Serialize for Cap {
 }
 
 /// Formats bytes for users: `1.5 MiB`.
-pub fn human(bytes: u64) -> String {
+pub(crate) fn human(bytes: u64) -> String {
     ByteSize::b(bytes).to_string()
 }
 

@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 use crate::{
     formats::{codes::link::Target, query},
     frontend::api::{
-        CommandSearchEvent, GetEvent, GetOptions, InviteRequest, PublishEvent, PublishOptions, SearchEvent, SearchHit,
-        SearchOptions, UnpublishRequest,
+        CommandSearchEvent, GetEvent, GetRequest, InviteRequest, PublishEvent, PublishRequest, SearchEvent, SearchHit,
+        SearchRequest, UnpublishRequest,
     },
     node::Node,
     problem::{Code, NodeProblem, Problem},
@@ -100,7 +100,7 @@ impl Files {
     /// The node has no address, or may not invite.
     pub async fn invite(&self) -> Result<String, Problem> {
         let invited = self.node.service().invite(InviteRequest::default()).await;
-        Ok(invited.map_err(hints::word)?.invitation.code)
+        Ok(invited.map_err(hints::word)?.code)
     }
 
     /// Takes a code back. That removes everybody who came through it, and everybody whom they invited.
@@ -122,10 +122,10 @@ impl Files {
     ///
     /// The path cannot be read, or the network is not ready at the deadline. Time for reading does not count.
     pub async fn publish(&self, path: impl AsRef<Path>) -> Result<String, Problem> {
-        let request = PublishOptions {
+        let request = PublishRequest {
             path: path::to_text(path.as_ref())?,
             allow_weak: self.allow_weak,
-            ..PublishOptions::default()
+            ..PublishRequest::default()
         };
         path::check_exists(self.node.service(), &request.path).await?;
         let began = self.handle.clock().now();
@@ -143,7 +143,7 @@ impl Files {
     /// Tries to publish. `announced` is the time at which the node had first read all files.
     async fn publish_once(
         &self,
-        request: PublishOptions,
+        request: PublishRequest,
         announced: &mut Option<Instant>,
     ) -> Result<String, NodeProblem> {
         let service = self.node.service().clone();
@@ -169,8 +169,8 @@ impl Files {
     ///
     /// This node does not publish the link.
     pub async fn unpublish(&self, link: &str) -> Result<(), Problem> {
-        let request = UnpublishRequest { target: link.to_owned() };
-        self.node.service().publications.unpublish(request.into()).await.map(drop).map_err(hints::word)
+        let request = UnpublishRequest { target: link.to_owned(), later: None };
+        self.node.service().publications.unpublish(request).await.map(drop).map_err(hints::word)
     }
 
     /// Searches the names and tags of everything that the network publishes, and returns up to 100 hits. Each has a link for
@@ -184,12 +184,12 @@ impl Files {
     /// The query is invalid, no leader answers, or the network is not ready at the deadline. An empty result is not an error.
     pub async fn search(&self, query: &str) -> Result<Vec<SearchHit>, Problem> {
         query::parse(query).map_err(|error| Problem::usage(error.to_string()))?;
-        let request = SearchOptions {
+        let request = SearchRequest {
             query: query.to_owned(),
             limit: HITS,
             timeout_ms: waiting::milliseconds(SEARCH_WITHIN),
             allow_weak: self.allow_weak,
-            ..SearchOptions::default()
+            ..SearchRequest::default()
         };
         let began = self.handle.clock().now();
         self.wait_ready("search").await?;
@@ -201,7 +201,7 @@ impl Files {
         }
     }
 
-    async fn search_once(&self, request: SearchOptions) -> Result<Vec<SearchHit>, NodeProblem> {
+    async fn search_once(&self, request: SearchRequest) -> Result<Vec<SearchHit>, NodeProblem> {
         let service = self.node.service().clone();
         let mut hits = Vec::new();
         let mut no_leader_answered = false;
@@ -239,12 +239,12 @@ impl Files {
         mut progress: impl FnMut(u64, u64),
     ) -> Result<PathBuf, Problem> {
         link.parse::<Target>().map_err(|error| Problem::usage(error.to_string()))?;
-        let request = GetOptions {
+        let request = GetRequest {
             target: link.to_owned(),
             output: path::to_text(to.as_ref())?,
             allow_weak: self.allow_weak,
             timeout_ms: Some(waiting::milliseconds(self.deadline)),
-            ..GetOptions::default()
+            ..GetRequest::default()
         };
         let began = self.handle.clock().now();
         self.wait_ready("fetch").await?;
@@ -256,7 +256,7 @@ impl Files {
         }
     }
 
-    async fn get_once(&self, request: GetOptions, progress: &mut impl FnMut(u64, u64)) -> Result<PathBuf, NodeProblem> {
+    async fn get_once(&self, request: GetRequest, progress: &mut impl FnMut(u64, u64)) -> Result<PathBuf, NodeProblem> {
         let service = self.node.service().clone();
         let mut fetched = None;
         follow(

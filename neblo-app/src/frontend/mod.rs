@@ -3,10 +3,10 @@
 pub mod api;
 #[cfg(feature = "commands")]
 #[allow(clippy::disallowed_methods, reason = "commands wait for another process, in real time")]
-pub mod cli;
+pub(crate) mod cli;
 #[cfg(feature = "demo")]
 #[allow(clippy::disallowed_methods, reason = "it measures real nodes")]
-pub mod demo;
+pub(crate) mod demo;
 mod desktop;
 pub mod files;
 pub(crate) mod foreground;

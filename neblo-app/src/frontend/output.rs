@@ -40,17 +40,17 @@ impl Output {
 
     /// Returns the same output for a node. It never waits, because a node goes on when its terminal stands still. Some
     /// lines may then be missing.
-    pub fn for_node(self) -> Self {
+    pub(crate) fn for_node(self) -> Self {
         Self { never_waits: true, ..self }
     }
 
     /// Whether to write data as JSON.
-    pub fn json(self) -> bool {
+    pub(crate) fn json(self) -> bool {
         self.json
     }
 
     /// Whether to show progress bars.
-    pub fn interactive(self) -> bool {
+    pub(crate) fn interactive(self) -> bool {
         !self.discards && std::io::stderr().is_terminal()
     }
 
@@ -60,7 +60,7 @@ impl Output {
     }
 
     /// Writes data as a JSON line, or as the text that `text` returns.
-    pub fn data<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) {
+    pub(crate) fn data<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) {
         if self.discards {
             return;
         }
@@ -93,17 +93,17 @@ impl Output {
     }
 
     /// Fails if data could not be written.
-    pub fn check(self) -> Result<(), Problem> {
+    pub(crate) fn check(self) -> Result<(), Problem> {
         FAILED.get().cloned().map_or(Ok(()), Err)
     }
 
     /// Whether the reader of stdout has stopped, as in `neblo search holiday | head -1`.
-    pub fn is_closed(self) -> bool {
+    pub(crate) fn is_closed(self) -> bool {
         CLOSED.load(Ordering::Relaxed)
     }
 
     /// Shows a message on stderr.
-    pub fn say(self, text: impl std::fmt::Display) {
+    pub(crate) fn say(self, text: impl std::fmt::Display) {
         if self.discards {
             return;
         }
@@ -114,7 +114,7 @@ impl Output {
     }
 
     /// Reports a problem on stderr. With `--json` it also writes an object to stdout.
-    pub fn problem(self, problem: &Problem) {
+    pub(crate) fn problem(self, problem: &Problem) {
         let message = hide_codes(&problem.message);
         let problem = Problem { code: problem.code, message, hint: problem.hint.as_deref().map(hide_codes) };
         self.say(format_args!("error: {problem}"));

@@ -6,8 +6,9 @@ use super::{FileId, hints::ApiProblem};
 use crate::problem::Problem;
 
 /// `neblo get`: the request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "GetOptions"))]
+#[non_exhaustive]
 pub struct GetRequest {
     /// A `neblo:` link or a root.
     pub target: String,
@@ -19,61 +20,18 @@ pub struct GetRequest {
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub allow_weak: bool,
-}
-
-/// A [`GetRequest`] with the options added after version 0.1. All are fields of one JSON object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ExtendedGetRequest {
-    /// The original request.
-    #[serde(flatten)]
-    pub request: GetRequest,
     /// Fetch hidden files too.
     #[serde(default)]
     pub hidden: bool,
     /// Abort after so many milliseconds without data; three minutes by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// Report delays as [`GetEvent::Waiting`]. Programs of version 0.1 do not know that event.
+    /// Report delays as [`GetEvent::Waiting`].
     #[serde(default)]
     pub waiting: bool,
     /// Send a file's bytes in order as [`GetEvent::Data`] instead of writing them. `output` is empty then.
     #[serde(default)]
     pub stream: bool,
-}
-
-impl From<GetRequest> for ExtendedGetRequest {
-    fn from(request: GetRequest) -> Self {
-        Self { request, hidden: false, timeout_ms: None, waiting: false, stream: false }
-    }
-}
-
-/// All options of a download.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct GetOptions {
-    /// A `neblo:` link or a root.
-    pub(crate) target: String,
-    /// Absolute path to write to. Inside an existing folder, the content keeps its own name.
-    pub(crate) output: String,
-    /// Replace an existing file.
-    #[serde(default)]
-    pub(crate) overwrite: bool,
-    /// Continue with fewer than four subgroup members.
-    #[serde(default)]
-    pub(crate) allow_weak: bool,
-    /// Fetch hidden files too.
-    #[serde(default)]
-    pub(crate) hidden: bool,
-    /// Abort after so many milliseconds without data; three minutes by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) timeout_ms: Option<u64>,
-    /// Report delays as [`GetEvent::Waiting`]. Programs of version 0.1 do not know that event.
-    #[serde(default)]
-    pub(crate) waiting: bool,
-    /// Send a file's bytes in order as [`GetEvent::Data`] instead of writing them. `output` is empty then.
-    #[serde(default)]
-    pub(crate) stream: bool,
     /// The folder of the destination. If the node sees another one, or may not write there, it sends a file's bytes as
     /// [`GetEvent::Data`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,13 +7,12 @@ use serde::{Deserialize, Deserializer, Serialize};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct KeepRequest {
     /// Most bytes of all copies.
-    #[serde(default, deserialize_with = "read_present", skip_serializing_if = "Option::is_none")]
-    pub(crate) size: Option<Option<u64>>,
-    /// Absolute path of a folder. The node goes on with the kept folder inside it, or makes a new one. Null for its data directory,
-    /// unless the request has a size: earlier programs send both, and the copies then stay where they are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) size: Option<u64>,
+    /// Absolute path of a folder. The node goes on with the kept folder inside it, or makes a new one. Null for its data directory.
     #[serde(default, deserialize_with = "read_present", skip_serializing_if = "Option::is_none")]
     pub(crate) dir: Option<Option<String>>,
-    /// Ends the keeper, and deletes all copies. For earlier programs, so do an empty request and a size of null.
+    /// Ends the keeper, and deletes all copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) off: Option<bool>,
 }
@@ -27,7 +26,7 @@ impl KeepRequest {
     pub(crate) const OFF: Self = Self { size: None, dir: None, off: Some(true) };
 
     pub(crate) fn new(size: Option<u64>, dir: Option<String>) -> Self {
-        Self { size: size.map(Some), dir: dir.map(Some), off: None }
+        Self { size, dir: dir.map(Some), off: None }
     }
 }
 
@@ -122,7 +121,7 @@ pub(crate) struct KeeperSummary {
 pub(crate) enum KeeperAnswer {
     /// None has room for it, can save it, or wants it.
     Declined,
-    /// They do not say. Keepers of release 0.2.2 never do.
+    /// Their lists of what they decline are cut short, or cannot be read.
     Unknown,
     Expected,
 }

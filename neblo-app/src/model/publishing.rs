@@ -6,16 +6,20 @@ use neblo_platform::file_id::identify;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    formats::{codes::link::to_short, metadata::unlisted::UNLISTED_TAG},
+    formats::metadata::unlisted::UNLISTED_TAG,
     problem::{NodeProblem, Problem},
     storage::traces::Refused,
 };
 
 /// `neblo publish`: the request.
+///
+/// A choice for privacy holds for later versions too. So each has a second option that ends it. `false` chooses nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "PublishOptions"))]
+#[non_exhaustive]
 pub struct PublishRequest {
-    /// Absolute path of the file or folder.
+    /// Absolute path of the file or folder. A draft needs none.
+    #[serde(default)]
     pub path: String,
     /// Name to publish under; the file's own by default.
     pub name: Option<String>,
@@ -25,15 +29,6 @@ pub struct PublishRequest {
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub allow_weak: bool,
-}
-
-/// A [`PublishRequest`] with the options added after version 0.1. All are fields of one JSON object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ExtendedPublishRequest {
-    /// The original request.
-    #[serde(flatten)]
-    pub request: PublishRequest,
     /// Publish a folder's hidden files too.
     #[serde(default)]
     pub hidden: bool,
@@ -43,40 +38,6 @@ pub struct ExtendedPublishRequest {
     /// The file that the user sees at the path. The node refuses if it sees another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<FileId>,
-}
-
-impl From<PublishRequest> for ExtendedPublishRequest {
-    fn from(request: PublishRequest) -> Self {
-        Self { request, ..Self::default() }
-    }
-}
-
-/// All options of publishing.
-///
-/// A choice for privacy holds for later versions too. So each has a second option that ends it. `false` chooses nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct PublishOptions {
-    /// Absolute path of the file or folder. A draft needs none.
-    #[serde(default)]
-    pub(crate) path: String,
-    /// Name to publish under; the file's own by default.
-    pub(crate) name: Option<String>,
-    /// Tags.
-    #[serde(default)]
-    pub(crate) tags: Vec<(String, String)>,
-    /// Continue with fewer than four subgroup members.
-    #[serde(default)]
-    pub(crate) allow_weak: bool,
-    /// Publish a folder's hidden files too.
-    #[serde(default)]
-    pub(crate) hidden: bool,
-    /// Publish private keys, passwords and folders that hold them too.
-    #[serde(default)]
-    pub(crate) secrets: bool,
-    /// The file that the user sees at the path. The node refuses if it sees another one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) file: Option<FileId>,
     /// Publish each new version too, and take the last one back.
     #[serde(default)]
     pub(crate) follow: bool,
@@ -127,12 +88,12 @@ pub(crate) struct PublishOptions {
     pub(crate) is_automatic: bool,
 }
 
-impl PublishOptions {
+impl PublishRequest {
     pub(crate) fn is_later(&self) -> bool {
         self.later == Some(true)
     }
 
-    /// Whether it asks for an unlisted publication. Programs for earlier releases do that with a tag.
+    /// Whether it asks for an unlisted publication, by the option or by its tag.
     pub(crate) fn is_unlisted(&self) -> bool {
         self.unlisted || self.tags.iter().any(|(key, _)| key == UNLISTED_TAG.0)
     }
@@ -147,7 +108,7 @@ impl PublishOptions {
 /// Friends would ask leaders for the root of an unlisted publication, and those could then fetch it.
 pub(crate) fn explain_partial_catalogue() -> NodeProblem {
     NodeProblem::failed("cannot publish it unlisted: in this network, computers must ask others for a link")
-        .advise("some run an older version of NEBLO, or too much is shared; ask your friends to update")
+        .advise("more is shared than a catalogue holds; share it in a smaller circle")
 }
 
 /// Identifies a file on a running system.
@@ -230,8 +191,7 @@ pub(crate) struct ListedPublication {
     /// Whether only those find it who have the link.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unlisted: bool,
-    /// The link to give to people. If the node publishes each new version, it leads to the latest one. Empty from older nodes.
-    #[serde(default)]
+    /// The link to give to people. If the node publishes each new version, it leads to the latest one.
     pub(crate) share_link: String,
     /// Whether its drive has not answered in time, so that nobody knows if it has changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -282,10 +242,6 @@ impl ListedPublication {
     pub(crate) fn source_path(&self) -> &str {
         self.original.as_deref().unwrap_or(&self.publication.path)
     }
-
-    pub(crate) fn write_link(&self) -> String {
-        if self.share_link.is_empty() { to_short(&self.publication.link) } else { self.share_link.clone() }
-    }
 }
 
 /// The user's answer whether the node publishes each new version of these publications.
@@ -313,28 +269,15 @@ pub enum PublicationState {
 }
 
 /// `neblo unpublish`: the request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
 pub struct UnpublishRequest {
     /// A `neblo:` link or a root.
     pub target: String,
-}
-
-/// [`UnpublishRequest`], with all options.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UnpublishRequest"))]
-pub(crate) struct UnpublishOptions {
-    /// A `neblo:` link or a root.
-    pub(crate) target: String,
     /// Whether it goes with the next batch, or at once. A publication for later needs this choice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) later: Option<bool>,
-}
-
-impl From<UnpublishRequest> for UnpublishOptions {
-    fn from(UnpublishRequest { target }: UnpublishRequest) -> Self {
-        Self { target, later: None }
-    }
+    pub later: Option<bool>,
 }
 
 /// The next batch of the circle.
@@ -349,19 +292,11 @@ pub(crate) struct Batch {
 
 /// `neblo unpublish`: the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UnpublishResult"))]
+#[non_exhaustive]
 pub struct Unpublished {
     /// The publications withdrawn.
     pub unpublished: Vec<Publication>,
-}
-
-/// [`Unpublished`], with what keepers still serve. All are fields of one JSON object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct UnpublishResult {
-    /// The publications withdrawn.
-    #[serde(flatten)]
-    pub(crate) unpublished: Unpublished,
     /// Copies of the same content that friends can still fetch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) still_kept: Vec<StillKept>,

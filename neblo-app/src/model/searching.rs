@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::{problem::Problem, storage::index::Order};
 
 /// `neblo search`: the request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "SearchOptions"))]
+#[non_exhaustive]
 pub struct SearchRequest {
     /// The query as typed.
     pub query: String,
@@ -17,21 +18,6 @@ pub struct SearchRequest {
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub allow_weak: bool,
-}
-
-/// All options of a search.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct SearchOptions {
-    /// The query as typed.
-    pub(crate) query: String,
-    /// Maximum number of hits.
-    pub(crate) limit: usize,
-    /// Time to wait for the catalogue or for leaders, in milliseconds.
-    pub(crate) timeout_ms: u64,
-    /// Continue with fewer than four subgroup members.
-    #[serde(default)]
-    pub(crate) allow_weak: bool,
     /// Whether the command numbers the hits. The node then remembers them for `neblo get NUMBER`.
     #[serde(default)]
     pub(crate) numbered: bool,

@@ -43,17 +43,6 @@ impl NodeUse {
     }
 }
 
-/// Exposes a local address.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ExposeRequest {
-    /// A port of this machine, an IP address with a port, or `unix:/path`.
-    pub to: String,
-    /// Continue with fewer than four subgroup members.
-    #[serde(default)]
-    pub allow_weak: bool,
-}
-
 /// How a service or caller pauses while fewer than four people are online. It never pauses if its user allows weak anonymity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "commands", derive(clap::ValueEnum))]
@@ -69,27 +58,22 @@ pub(crate) enum Pause {
     AllTraffic,
 }
 
-/// All options for exposing a local address.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct ExposeOptions {
+/// Exposes a local address.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ExposeOptions"))]
+#[non_exhaustive]
+pub struct ExposeRequest {
     /// A port of this machine, an IP address with a port, or `unix:/path`.
-    pub(crate) to: String,
+    pub to: String,
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
-    pub(crate) allow_weak: bool,
+    pub allow_weak: bool,
     /// Without it, an exposed address keeps its choice, and a new one never pauses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
 }
 
-impl From<ExposeRequest> for ExposeOptions {
-    fn from(ExposeRequest { to, allow_weak }: ExposeRequest) -> Self {
-        Self { to, allow_weak, pause: None }
-    }
-}
-
-/// An [`Exposed`] with later facts. All are fields of one JSON object.
+/// An [`Exposed`], as `neblo list` and the page show it. All are fields of one JSON object.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ListedExposure {
@@ -137,8 +121,9 @@ pub struct Exposed {
 }
 
 /// Opens the service of a link at a local address.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ConnectOptions"))]
+#[non_exhaustive]
 pub struct ConnectRequest {
     /// The link, or the address of a listener.
     pub link: String,
@@ -150,31 +135,9 @@ pub struct ConnectRequest {
     /// Take a single connection. The answer ends with it, and with an error if it broke.
     #[serde(default)]
     pub once: bool,
-}
-
-/// All options for opening the service of a link.
-#[derive(Clone, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct ConnectOptions {
-    /// The link, or the address of a listener.
-    pub(crate) link: String,
-    /// A port of this machine (0 takes a free one) or `unix:/path`.
-    pub(crate) at: String,
-    /// Continue with fewer than four subgroup members.
-    #[serde(default)]
-    pub(crate) allow_weak: bool,
-    /// Take a single connection. The answer ends with it, and with an error if it broke.
-    #[serde(default)]
-    pub(crate) once: bool,
     /// The default is `never`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
-}
-
-impl From<ConnectRequest> for ConnectOptions {
-    fn from(ConnectRequest { link, at, allow_weak, once }: ConnectRequest) -> Self {
-        Self { link, at, allow_weak, once, pause: None }
-    }
 }
 
 /// A service of another node that this one keeps at a local address.

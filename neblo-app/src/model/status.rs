@@ -1,25 +1,27 @@
 //! Answers of `neblo status`, `neblo paths` and `neblo peers`.
 
-mod released;
-
 use serde::{Deserialize, Serialize};
 
-pub use self::released::Status;
-
-/// `neblo status` with all its keys. Those that [`Status`] has too are documented there.
+/// `neblo status`.
 ///
-/// A command may ask a node of an earlier release, so each new key needs a default.
+/// A command may ask a node that has not restarted since an upgrade, so each new key needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct CommandStatus {
-    pub(crate) version: String,
-    pub(crate) peer_id: String,
-    pub(crate) listen_addrs: Vec<String>,
-    pub(crate) network: String,
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "CommandStatus"))]
+#[non_exhaustive]
+pub struct Status {
+    /// Version of the program that runs the node.
+    pub version: String,
+    /// The node's libp2p identity.
+    pub peer_id: String,
+    /// Addresses others can join through, each with `/p2p/<peer id>`.
+    pub listen_addrs: Vec<String>,
+    /// Name of the network.
+    pub network: String,
     /// Whether the network has no secret, so that anybody can join.
     #[serde(default)]
     pub(crate) is_open: bool,
-    pub(crate) ready: bool,
+    /// Whether the node can publish and search: its ring has four nodes or more. Missing paths are built on demand.
+    pub ready: bool,
     /// The files and services that wait on purpose, each with cause and end, in words.
     #[serde(default)]
     pub(crate) waits: Vec<String>,
@@ -28,10 +30,14 @@ pub(crate) struct CommandStatus {
     pub(crate) doubts: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unknown_copies: Option<super::UnknownCopies>,
-    pub(crate) ring: Option<Ring>,
-    pub(crate) subgroup: Option<Subgroup>,
-    pub(crate) publications: usize,
-    pub(crate) publications_held: usize,
+    /// Place on the ring, once subscribed.
+    pub ring: Option<Ring>,
+    /// The subgroup, once joined.
+    pub subgroup: Option<Subgroup>,
+    /// Publications that this node offers.
+    pub publications: usize,
+    /// Those that a leader has acknowledged.
+    pub publications_held: usize,
     /// Whether this node keeps copies for others.
     #[serde(default)]
     pub(crate) is_keeper: bool,
@@ -43,45 +49,62 @@ pub(crate) struct CommandStatus {
     pub(crate) keepers: usize,
     #[serde(default)]
     pub(crate) keepers_here: usize,
-    pub(crate) paths: PathState,
-    pub(crate) anonymity_set: usize,
+    /// The node's own paths.
+    pub paths: PathState,
+    /// Peers among which this node hides.
+    pub anonymity_set: usize,
+    /// Chance in percent that others know which paths are this node's, if a tenth of those peers work together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) odds_of_exposure: Option<u8>,
-    pub(crate) connections: usize,
+    pub odds_of_exposure: Option<u8>,
+    /// Peers connected now.
+    pub connections: usize,
+    /// The node's reachability.
     #[serde(default)]
-    pub(crate) reachability: Reachability,
-    pub(crate) relayed_streams: usize,
-    pub(crate) relayed_bytes: u64,
+    pub reachability: Reachability,
+    /// Streams relayed for others now.
+    pub relayed_streams: usize,
+    /// Bytes relayed for others since the start.
+    pub relayed_bytes: u64,
     /// The limit on relaying now. Missing without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) relay_limit: Option<RelayLimit>,
-    pub(crate) directory_rows: usize,
-    pub(crate) leaders: usize,
+    /// Rows in the directory, as a leader.
+    pub directory_rows: usize,
+    /// Leaders known, as a leader.
+    pub leaders: usize,
+    /// Counts of `neblo expose` and `neblo connect`.
     #[serde(default)]
-    pub(crate) services: super::Services,
+    pub services: super::Services,
+    /// Counters since the start: frames, bytes by kind, drops, dials, violations.
     #[serde(default)]
-    pub(crate) counters: std::collections::BTreeMap<String, u64>,
+    pub counters: std::collections::BTreeMap<String, u64>,
+    /// Seconds by which most peers' clocks are ahead of this computer's; negative if they are behind.
     #[serde(default)]
-    pub(crate) clock_ahead: i64,
+    pub clock_ahead: i64,
     /// The peers that the node refuses until they upgrade, because they run a release before 0.2.6.
     #[serde(default)]
     pub(crate) outdated_peers: Vec<String>,
+    /// The computers of a small network. `None` in a larger one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) computers: Option<super::Computers>,
+    pub computers: Option<super::Computers>,
+    /// The circle, if the network is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) circle: Option<super::Circle>,
+    pub circle: Option<super::Circle>,
+    /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) allows_weak: Option<bool>,
+    pub allows_weak: Option<bool>,
     /// Number of publications, downloads, ports and posts for which a command's consent to weak anonymity still holds.
     #[serde(default)]
     pub(crate) saved_consents: usize,
     /// The publications that the user has taken back, and that a keeper may still show.
     #[serde(default)]
     pub(crate) unconfirmed: Vec<super::Unconfirmed>,
+    /// The reason why the node is cut off, or the latest failure of a bootstrap address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) trouble: Option<String>,
+    pub trouble: Option<String>,
+    /// The user's next step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) next_step: Option<String>,
+    pub next_step: Option<String>,
     /// The people who can tell what the user shares.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) privacy: Option<Privacy>,
@@ -165,7 +188,7 @@ pub(crate) struct AddressUse {
     pub(crate) reason: String,
 }
 
-impl CommandStatus {
+impl Status {
     /// Counts those among whom a user hides, the user included: people in a circle, or else the computers of a small network.
     pub(crate) fn count_people(&self) -> Option<usize> {
         let computers = self.computers.as_ref().map(|computers| computers.here);

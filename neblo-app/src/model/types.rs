@@ -6,7 +6,8 @@ use crate::{config::Policy, formats::codes::address::Reach};
 
 /// `neblo invite`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "CommandInvitation"))]
+#[non_exhaustive]
 pub struct Invitation {
     /// The code for `neblo join`.
     pub code: String,
@@ -23,14 +24,6 @@ pub struct Invitation {
     pub reach: Reach,
     /// Peers to join through.
     pub peers: Vec<InvitedPeer>,
-}
-
-/// The same for a command.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct CommandInvitation {
-    #[serde(flatten)]
-    pub(crate) invitation: Invitation,
     /// The user's next step if the code does not work everywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_step: Option<String>,
@@ -65,28 +58,20 @@ pub struct Listening {
 
 /// `neblo verify`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verified {
+pub(crate) struct Verified {
     /// The file or folder that was read.
-    pub path: String,
+    pub(crate) path: String,
     /// Whether the root and length match the link.
-    pub matches: bool,
+    pub(crate) matches: bool,
     /// The difference, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
-}
-
-/// [`Verified`] with the files of a folder that differ. All are fields of one JSON object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExtendedVerified {
-    /// The result.
-    #[serde(flatten)]
-    pub verified: Verified,
+    pub(crate) reason: Option<String>,
     /// The first files that differ. Empty if the list of the folder's files is not known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub differences: Vec<FileDifference>,
+    pub(crate) differences: Vec<FileDifference>,
     /// Number of further files that differ.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub more: usize,
+    pub(crate) more: usize,
 }
 
 fn is_zero(number: &usize) -> bool {
@@ -95,17 +80,17 @@ fn is_zero(number: &usize) -> bool {
 
 /// A file that keeps a folder from matching its link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FileDifference {
+pub(crate) struct FileDifference {
     /// Its path in the folder.
-    pub path: String,
+    pub(crate) path: String,
     /// How it differs.
-    pub state: FileState,
+    pub(crate) state: FileState,
 }
 
 /// How a file differs from the one in the link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum FileState {
+pub(crate) enum FileState {
     /// It has other bytes.
     Changed,
     /// It is not there.

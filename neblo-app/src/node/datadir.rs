@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libp2p::{Multiaddr, identity::Keypair};
+use libp2p::identity::Keypair;
 use neblo_behaviour::Clock;
 use neblo_durable::replace_file;
 use neblo_host::SavedState;
@@ -97,12 +97,12 @@ impl DataDir {
     }
 
     /// The database.
-    pub fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &Store {
         &self.store
     }
 
     /// The node's identity, created on the first run.
-    pub fn identity(&self) -> Result<Keypair, Problem> {
+    pub(crate) fn identity(&self) -> Result<Keypair, Problem> {
         let path = self.path().join(IDENTITY_FILE);
         let failed = |error: &dyn std::fmt::Display| {
             Problem::failed(format!("cannot use the identity {}: {error}", path.display()))
@@ -140,12 +140,12 @@ impl DataDir {
     }
 
     /// A copy of the node's persisted state.
-    pub fn remembered(&self) -> Remembered {
+    pub(crate) fn remembered(&self) -> Remembered {
         self.persisted.now().remembered
     }
 
     /// Changes the state. A background thread saves it if it differs.
-    pub fn remember(&self, change: impl FnOnce(&mut Remembered)) {
+    pub(crate) fn remember(&self, change: impl FnOnce(&mut Remembered)) {
         self.persisted.change(|state| change(&mut state.remembered));
     }
 
@@ -181,7 +181,8 @@ impl DataDir {
     }
 
     /// Remembers an address of a member of `network`.
-    pub fn remember_peer(&self, network: &str, address: Multiaddr) {
+    #[cfg(test)]
+    pub(crate) fn remember_peer(&self, network: &str, address: libp2p::Multiaddr) {
         self.remember(|remembered| {
             let mut saved = remembered.read_host(network);
             saved.add_peer(address);
@@ -230,7 +231,7 @@ mod tests {
     fn identity_and_memory_survive_and_are_private() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("new");
-        let address: Multiaddr = "/ip4/127.0.0.1/tcp/1".parse().unwrap();
+        let address: libp2p::Multiaddr = "/ip4/127.0.0.1/tcp/1".parse().unwrap();
         let (key, remembered) = {
             let data = DataDir::open(&path).unwrap();
             data.remember_peer("n", address.clone());

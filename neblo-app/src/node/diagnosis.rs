@@ -8,14 +8,14 @@ use neblo_host::reachability::{Obstacle, Reached, Veto};
 
 use super::{datadir::DataDir, integrity::IDENTITY_FILE, net::Net};
 use crate::{
-    config::{CONFIG_FILE, PathSettings, Policy, Settings, bootstrap_peer},
+    config::{CONFIG_FILE, Config, Paths, Policy, bootstrap_peer},
     formats::codes::address::Reach,
     model::{Computers, reachability::explain_obstacle},
     problem::{Code, NextStep, NodeProblem, quote},
 };
 
 /// Explains what cuts this node off, if it knows that.
-pub(crate) fn diagnose(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
+pub(crate) fn diagnose(net: &Net, data: &DataDir, config: &Config) -> Option<NodeProblem> {
     let mismatch = diagnose_locally(net, data).or_else(|| find_outdated_friend(net));
     mismatch.or_else(|| find_other_settings(net, data, config)).or_else(|| {
         if net.connected() > 0 {
@@ -74,7 +74,7 @@ fn explain_lost_friends(net: &Net, known: &[Multiaddr]) -> NodeProblem {
 }
 
 /// Explains why a newcomer cannot reach the node through which it joins. It names the address that works in most places.
-fn find_closed_door(net: &Net, config: &Settings) -> Option<NodeProblem> {
+fn find_closed_door(net: &Net, config: &Config) -> Option<NodeProblem> {
     let failure =
         net.find_dial_failure(config.bootstrap.iter().rev().filter_map(|address| bootstrap_peer(address).ok()))?;
     let farthest = config.bootstrap.iter().rev().max_by_key(|address| Reach::of(address))?;
@@ -141,7 +141,7 @@ fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCaus
 }
 
 /// Explains that the nodes which this one joins through have other settings.
-fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<NodeProblem> {
+fn find_other_settings(net: &Net, data: &DataDir, config: &Config) -> Option<NodeProblem> {
     let own = match net.host().membership().circle {
         Some(_) => CIRCLE_HASH.to_owned(),
         _ => hash_network(config, config.join_cost, config.paths.policy),
@@ -169,11 +169,11 @@ fn find_other_settings(net: &Net, data: &DataDir, config: &Settings) -> Option<N
 }
 
 /// The hash in the protocol names of a node with these settings.
-fn hash_network(config: &Settings, join_cost: u8, policy: Policy) -> String {
+fn hash_network(config: &Config, join_cost: u8, policy: Policy) -> String {
     let protocol = neblo_behaviour::Config::default()
         .with_network(config.describe_network().write_full_name())
         .with_join_cost(join_cost);
-    protocol.with_path_policy(PathSettings { policy, ..config.paths.clone() }.policy()).network_hash()
+    protocol.with_path_policy(Paths { policy, ..config.paths.clone() }.policy()).network_hash()
 }
 
 /// The same for causes on this computer alone.

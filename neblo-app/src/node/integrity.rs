@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use crate::{
-    config::{CONFIG_FILE, Settings},
+    config::{CONFIG_FILE, Config},
     problem::Problem,
     storage::{
         own_files,
@@ -47,7 +47,7 @@ pub(super) fn open_database(dir: &Path, open: impl FnOnce() -> Result<Store, Sto
 }
 
 /// Refuses settings that have lost what the database still shows.
-pub(crate) fn check_settings(dir: &Path, store: &Store, settings: &Settings) -> Result<(), Problem> {
+pub(crate) fn check_settings(dir: &Path, store: &Store, settings: &Config) -> Result<(), Problem> {
     let path = dir.join(CONFIG_FILE);
     let file = path.display();
     if settings.secret.is_none() && is_set(store, CIRCLE)? {
@@ -66,7 +66,7 @@ pub(crate) fn check_settings(dir: &Path, store: &Store, settings: &Settings) -> 
 }
 
 /// Compares all three before a node starts, and records what the next start compares.
-pub(super) fn check_start(dir: &Path, store: &Store, settings: &Settings) -> Result<(), Problem> {
+pub(super) fn check_start(dir: &Path, store: &Store, settings: &Config) -> Result<(), Problem> {
     check_settings(dir, store, settings)?;
     own_files::check_folders(dir)?;
     if is_set(store, LOST_DATABASE)? {

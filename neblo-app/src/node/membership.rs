@@ -10,7 +10,7 @@ use neblo_host::{Builder, Error, Host, PostFiles, SavedState, Storage, topic::Po
 use super::DataDir;
 use super::integrity::{CIRCLE, IDENTITY_FILE, LOST_DATABASE, check_settings};
 use crate::{
-    config::{CONFIG_FILE, Overrides, Settings, settings},
+    config::{CONFIG_FILE, Config, Overrides, settings},
     formats::network::{NetworkSecret, Policy, check_title, shorten_title},
     problem::{Code, NextStep, NodeProblem, Problem},
 };
@@ -32,7 +32,7 @@ fn explain_storage(error: impl std::fmt::Display) -> Error {
 }
 
 impl HostStorage {
-    fn new(data: Arc<DataDir>, config: &Settings) -> Self {
+    fn new(data: Arc<DataDir>, config: &Config) -> Self {
         let configured = Membership::new(config.describe_network(), config.bootstrap.clone());
         Self { data, configured, pasted_secret: None }
     }
@@ -108,7 +108,7 @@ impl Storage for HostStorage {
 }
 
 /// Loads the host of a data directory.
-pub(super) fn open_host(data: Arc<DataDir>, config: &Settings) -> Result<Builder, Error> {
+pub(super) fn open_host(data: Arc<DataDir>, config: &Config) -> Result<Builder, Error> {
     Host::builder(HostStorage::new(data, config))
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn was_used(data_dir: &Path, name: &str) -> Result<bool, Problem> {
     if !data_dir.join(IDENTITY_FILE).exists() {
         return Ok(false);
     }
-    let config = Settings::load(data_dir, Overrides::default())?;
+    let config = Config::load(data_dir, Overrides::default())?;
     let remembered = DataDir::open(data_dir)?.remembered();
     Ok(config.secret.is_some() || config.network == name || remembered.known.contains_key(name))
 }
@@ -125,7 +125,7 @@ pub(crate) fn was_used(data_dir: &Path, name: &str) -> Result<bool, Problem> {
 /// Founds a circle in a data directory whose node is off.
 pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProblem> {
     check_title(title)?;
-    let config = Settings { network: shorten_title(title), ..Settings::load(data_dir, Overrides::default())? };
+    let config = Config { network: shorten_title(title), ..Config::load(data_dir, Overrides::default())? };
     let data = DataDir::open(data_dir)?;
     check_settings(data_dir, data.store(), &config)?;
     if config.secret.is_some() || !data.remembered().known.is_empty() {
@@ -142,7 +142,7 @@ pub(crate) fn prepare_to_accept(
     pasted_secret: Option<NetworkSecret>,
 ) -> Result<Builder, NodeProblem> {
     let data = Arc::new(DataDir::open(data_dir)?);
-    let mut config = Settings::load(data_dir, Overrides::default())?;
+    let mut config = Config::load(data_dir, Overrides::default())?;
     if pasted_secret.is_none() {
         check_settings(data_dir, data.store(), &config)?;
     }

@@ -39,8 +39,6 @@ mod persisted;
 mod presence;
 pub(crate) mod programs;
 mod publications;
-#[cfg(feature = "page")]
-mod released;
 mod search;
 mod served_streams;
 mod service;
@@ -58,7 +56,7 @@ use neblo_host::Builder;
 use tokio::task::AbortHandle;
 
 use crate::{
-    config::{Config, Settings},
+    config::Config,
     problem::{NodeProblem, Problem},
     storage::store::StoreError,
     tasks,
@@ -66,10 +64,7 @@ use crate::{
 
 pub use datadir::DataDir;
 pub(crate) use integrity::IDENTITY_FILE;
-pub use net::Net;
-pub use persisted::Remembered;
-#[cfg(feature = "page")]
-pub use released::run;
+pub(crate) use net::Net;
 pub use service::Service;
 
 /// A running node.
@@ -79,27 +74,20 @@ pub struct Node {
     handle: Handle,
     service: Service,
     tasks: Vec<AbortHandle>,
-    config: Settings,
+    config: Config,
     data: Arc<DataDir>,
 }
 
 impl Node {
     /// Starts a node. It listens but has not joined a ring yet.
-    ///
-    /// Settings that `config` has no field for, such as `[ipfs]` and `limits.memory`, come from `neblo.toml` in its data directory.
     pub async fn start(data: DataDir, config: Config) -> Result<Self, Problem> {
-        let settings = Settings::from_released(config, data.path());
-        Ok(Self::start_with(data, settings).await?)
-    }
-
-    pub(crate) async fn start_with(data: DataDir, config: Settings) -> Result<Self, NodeProblem> {
-        Self::start_attached(data, config, |host| host).await
+        Ok(Self::start_attached(data, config, |host| host).await?)
     }
 
     /// Starts a node whose host `attach` puts on another network than the system's, such as that of the test kit.
     pub(crate) async fn start_attached(
         data: DataDir,
-        config: Settings,
+        config: Config,
         attach: impl FnOnce(Builder) -> Builder,
     ) -> Result<Self, NodeProblem> {
         integrity::check_start(data.path(), data.store(), &config)?;
@@ -117,7 +105,7 @@ impl Node {
     }
 
     /// Addresses, peers and reachability of the node.
-    pub fn net(&self) -> &Arc<Net> {
+    pub(crate) fn net(&self) -> &Arc<Net> {
         &self.net
     }
 
@@ -125,7 +113,7 @@ impl Node {
         &self.data
     }
 
-    pub(crate) fn settings(&self) -> &Settings {
+    pub(crate) fn settings(&self) -> &Config {
         &self.config
     }
 

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{datadir::DataDir, membership::open_host};
 use crate::{
-    config::Settings,
+    config::Config,
     formats::codes::address::Reach,
     model::{Direction, Peer, Reachability, reachability},
     problem::NodeProblem,
@@ -20,7 +20,7 @@ use crate::{
 
 /// A snapshot of the swarm, readable without waiting for its task.
 #[derive(Debug)]
-pub struct Net {
+pub(crate) struct Net {
     host: Host,
     /// Waits here for the task that runs it.
     parting: Mutex<Option<OwnBehaviour<parting::Behaviour>>>,
@@ -33,7 +33,7 @@ pub struct Net {
 impl Net {
     /// Starts the host. It listens, but has not joined a ring yet.
     pub(super) async fn start(
-        config: &Settings,
+        config: &Config,
         data: Arc<DataDir>,
         attach: impl FnOnce(Builder) -> Builder,
     ) -> Result<Self, NodeProblem> {
@@ -75,18 +75,18 @@ impl Net {
     }
 
     /// The node's identity.
-    pub fn peer_id(&self) -> PeerId {
+    pub(crate) fn peer_id(&self) -> PeerId {
         self.host.peer_id()
     }
 
     /// Addresses to join through, with `/p2p/<peer id>`. Public ones come first, then the one on the home network.
     /// Loopback comes last.
-    pub fn addresses(&self) -> Vec<Multiaddr> {
+    pub(crate) fn addresses(&self) -> Vec<Multiaddr> {
         self.host.addresses()
     }
 
     /// Connected peers.
-    pub fn peers(&self) -> Vec<Peer> {
+    pub(crate) fn peers(&self) -> Vec<Peer> {
         let describe = |peer: neblo_host::Peer| Peer {
             peer_id: peer.id.to_string(),
             address: peer.address.to_string(),
@@ -99,28 +99,23 @@ impl Net {
     }
 
     /// Number of connected peers.
-    pub fn connected(&self) -> usize {
+    pub(crate) fn connected(&self) -> usize {
         self.host.peers().len()
     }
 
     /// Describes how others reach this node.
-    pub fn reachability(&self) -> Reachability {
+    pub(crate) fn reachability(&self) -> Reachability {
         reachability::describe(&self.host.reachability(), self.has_secret && !self.meets)
     }
 
     /// Paths lost since the start.
-    pub fn paths_lost(&self) -> u64 {
+    pub(crate) fn paths_lost(&self) -> u64 {
         self.host.paths_lost()
     }
 
     /// Returns a token that is cancelled as soon as a new stream may be faster than one that opens now.
     pub(crate) fn watch_faster_paths(&self) -> CancellationToken {
         self.host.watch_faster_paths()
-    }
-
-    /// The reason why the last dial of `peer` failed.
-    pub fn dial_error(&self, peer: &PeerId) -> Option<String> {
-        self.find_dial_failure([*peer]).map(|failure| failure.cause.to_string())
     }
 
     /// Returns the most telling failure among the last dials of `peers`: one that was tried, at an address that works in most places.
@@ -134,7 +129,7 @@ impl Net {
     }
 }
 
-fn configure_protocol(config: &Settings) -> neblo_behaviour::Config {
+fn configure_protocol(config: &Config) -> neblo_behaviour::Config {
     // The node claims these resources under the paper's policy.
     let cpu = std::thread::available_parallelism().ok().and_then(|cpu| u32::try_from(cpu.get()).ok());
     let bandwidth = config.limits.relayed_rate.bytes().map(|rate| u32::try_from(rate / 1024).unwrap_or(u32::MAX));

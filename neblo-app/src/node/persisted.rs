@@ -28,7 +28,7 @@ const DISCLOSED: &str = "disclosed";
 /// Ports, peers and relays that a node remembers across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Remembered {
+pub(crate) struct Remembered {
     /// The port chosen for each listen address with port 0.
     pub ports: BTreeMap<String, u16>,
     /// Addresses of members, by network. The latest come last.
@@ -99,7 +99,7 @@ struct Disclosed {
     needs_vpn: bool,
 }
 
-/// All that is saved. [`Remembered`] is a released type, and cannot take further fields.
+/// All that is saved. Each field is one setting in the database.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct State {
     pub(super) remembered: Remembered,

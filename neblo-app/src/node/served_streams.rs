@@ -1,6 +1,6 @@
 //! The downloads that others have open to this node.
 //!
-//! Released relays carry only 32 streams of a node, and refuse further ones. So idle streams end before that.
+//! Anybody can open streams and leave them idle. Those end before they use up the node's places at its relays.
 
 use std::io;
 use std::pin::Pin;
@@ -18,7 +18,7 @@ use tokio::task::AbortHandle;
 
 use crate::tasks;
 
-/// Most streams, unless more are busy. Released relays carry 32 streams of this node, and its own requests need the others.
+/// Most streams, unless more are busy. The node's own requests need places at the same relays.
 const STREAMS: usize = 24;
 /// Most downloads of one publication. Somebody who takes them all leaves as many to another one, and so cannot tell that both have
 /// one owner.

@@ -7,7 +7,7 @@ use std::path::Path;
 use neblo_testing::Testnet;
 
 use crate::{
-    config::{Config, Overrides, Settings},
+    config::{Config, Overrides},
     frontend::api,
     node::{DataDir, Node, membership::found_circle},
     tasks,
@@ -36,7 +36,7 @@ pub(super) async fn start_founder(net: &Testnet, dir: &Path) -> Node {
 async fn start_whole_node(net: &Testnet, dir: &Path, config: Config) -> Node {
     let machine = net.add_machine();
     let data = DataDir::open_with_clock(&dir.join("data"), machine.clock().clone()).unwrap();
-    let settings = Settings::from_released(Config { listen: vec![machine.address()], ..config }, data.path());
+    let settings = Config { listen: vec![machine.address()], ..config };
     Node::start_attached(data, settings, |host| machine.attach(host)).await.unwrap()
 }
 
@@ -58,7 +58,7 @@ async fn a_command_reports_an_older_node() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path()).await;
     let data = node.data.path();
-    let _api = tasks::spawn(api::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
+    let _api = tasks::spawn(api::server::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
     let problem = api::Client::new(data).get::<()>("/v1/later").await.unwrap_err();
     assert!(problem.hint.unwrap().contains("older"));
 }

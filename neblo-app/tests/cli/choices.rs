@@ -171,9 +171,9 @@ fn each_route_that_publishes_keeps_the_choices_for_privacy() {
         assert_eq!(answer["event"], "published", "{head}: {answer}");
         answer
     };
-    for (name, route) in [("a.txt", "publish"), ("b.txt", "publish/discreetly")] {
+    for name in ["a.txt", "b.txt"] {
         fs::write(net.path(name), name).unwrap();
-        publish(&format!("POST /v1/{route}\n"), &json!({ "path": net.path(name), "unlisted": true }).to_string());
+        publish("POST /v1/publish\n", &json!({ "path": net.path(name), "unlisted": true }).to_string());
     }
     fs::write(net.path("c.txt"), "listed at first").unwrap();
     node.publish(&net.path("c.txt"), &[]);

@@ -29,7 +29,6 @@ mod photos;
 mod presence;
 mod programs;
 mod publishing;
-mod released;
 mod restarts;
 mod services;
 #[cfg(target_os = "linux")]

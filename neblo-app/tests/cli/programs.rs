@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::process::Command;
 use std::time::Duration;
 
-use neblo_app::tunnel::ConnectLink;
+use neblo_app::internal::ConnectLink;
 use neblo_client::{Connection, ListenerEvent, Reason, StateKind, Stream, TopicEvent};
 use neblo_host::{Folder, Host};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

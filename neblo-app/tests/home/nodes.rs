@@ -26,7 +26,7 @@ pub(crate) struct Net {
     pub(crate) hosts: Vec<Host>,
     /// Time at which all nodes were started.
     pub(crate) since: Instant,
-    /// The program of release 0.1, and how many of the first nodes run it.
+    /// The program of release 0.2.6, and how many of the first nodes run it.
     released: Option<(PathBuf, usize)>,
     /// The settings of nodes that find each other by codes alone.
     settings: Option<String>,
@@ -61,7 +61,7 @@ impl Net {
         Self::start_mixed(lab, hosts, None)
     }
 
-    /// The same, but the first nodes may run release 0.1.
+    /// The same, but the first nodes may run release 0.2.6.
     pub(crate) fn start_mixed(lab: Lab, hosts: Vec<Host>, released: Option<(PathBuf, usize)>) -> Self {
         let dir = TempDir::with_prefix("neblo-home-").unwrap();
         let mut net = Self { nodes: Vec::new(), hosts, since: Instant::now(), released, settings: None, dir, lab };
@@ -176,7 +176,7 @@ impl Net {
         self.nodes[number] = self.launch_with(number, options);
     }
 
-    /// Whether a node runs release 0.1.
+    /// Whether a node runs release 0.2.6.
     fn is_released(&self, number: usize) -> bool {
         self.released.as_ref().is_some_and(|(_, nodes)| number < *nodes)
     }

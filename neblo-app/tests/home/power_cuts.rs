@@ -154,7 +154,7 @@ fn read_text(answer: &Value, field: &str) -> String {
 /// Lists the program's commands. One with subcommands counts as each of those.
 fn list_commands() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for command in neblo_app::cli::command().get_subcommands() {
+    for command in neblo_app::internal::command().get_subcommands() {
         let name = command.get_name();
         names.extend(command.get_subcommands().map(|inner| format!("{name} {}", inner.get_name())));
         if !command.has_subcommands() {

@@ -43,7 +43,7 @@ pub(crate) fn families() {
     let exchange = Exchange::run(&net, &[(2, 3), (3, 2), (4, 5), (5, 4), (0, 5), (3, 1)], READY, end);
     println!("{exchange}");
     assert!(exchange.failures().is_empty(), "not everything works, see above");
-    // A relay of release 0.2 ended the connection after 4 MiB.
+    // This is more than the usual limit of a relay's circuit.
     let large = net.publish(2, 16 << 20, choose_deadline(end)).unwrap();
     net.fetch(3, &large, choose_deadline(end)).result.unwrap();
 }

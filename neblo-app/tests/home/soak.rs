@@ -57,8 +57,6 @@ struct Soak {
     nodes: Vec<Node>,
     hosts: Vec<Host>,
     programs: Vec<PathBuf>,
-    /// The program of release 0.2.6.
-    earlier: PathBuf,
     /// Each absent member with the round of its return.
     away: BTreeMap<usize, (Absence, u32)>,
     shared: Vec<Shared>,
@@ -184,26 +182,9 @@ impl Soak {
         }
         if let Some(place) = self.shared.iter().position(|it| it.publisher == publisher) {
             let Shared { link, .. } = self.shared.remove(place);
-            self.unpublish(publisher, &link);
+            self.run(publisher, &["unpublish", &link]).expect(0);
             self.withdrawn.push((link, Instant::now()));
             self.count("withdrawals");
-        }
-    }
-
-    /// Release 0.2.1 saves no withdrawal. So it must have announced the row since its start, and stay until the row is gone.
-    fn unpublish(&self, publisher: usize, link: &str) {
-        let is_earlier = self.programs[publisher] == self.earlier;
-        let is_offered = |it: &Value| it["link"] == link && it["state"] == "offered";
-        if is_earlier {
-            wait_until(SETTLES_WITHIN, "a leader holds the row of 0.2.1", || {
-                self.run(publisher, &["list"]).json().into_iter().find(is_offered)
-            });
-        }
-        self.run(publisher, &["unpublish", link]).expect(0);
-        if is_earlier {
-            wait_until(SETTLES_WITHIN, "0.2.1 has withdrawn its row", || {
-                self.list_catalogue().iter().all(|it| it["link"] != link).then_some(())
-            });
         }
     }
 
@@ -317,7 +298,6 @@ pub(crate) fn a_week_in_an_hour() {
         programs: (0..HOMES.len())
             .map(|number| if LATE.contains(&number) { &earlier } else { &program }.clone())
             .collect(),
-        earlier,
         away: BTreeMap::new(),
         shared: Vec::new(),
         withdrawn: Vec::new(),

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use neblo_app::api::{
-    Client, ConnectEvent, ConnectRequest, Direction, ExposeRequest, Exposed, GetEvent, GetRequest, Lines, Listening,
-    Peer, PublishEvent, PublishRequest, Status, UnpublishRequest, Unpublished,
+    Client, ConnectEvent, Direction, Exposed, GetEvent, Lines, Listening, Peer, PublishEvent, Status, Unpublished,
 };
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
@@ -142,7 +142,7 @@ impl Node {
     /// Publishes a file or folder and returns its link.
     pub(super) async fn publish(&self, path: &Path) -> anyhow::Result<String> {
         let path = path.display().to_string();
-        let request = PublishRequest { path, name: None, tags: Vec::new(), allow_weak: true };
+        let request = json!({ "path": path, "allow_weak": true });
         let mut events = self.client.lines("/v1/publish", &request).await?;
         while let Some(event) = events.next().await? {
             match event {
@@ -155,14 +155,14 @@ impl Node {
     }
 
     pub(super) async fn unpublish(&self, link: String) -> anyhow::Result<()> {
-        let _gone: Unpublished = self.client.post("/v1/unpublish", &UnpublishRequest { target: link }).await?;
+        let _gone: Unpublished = self.client.post("/v1/unpublish", &json!({ "target": link })).await?;
         Ok(())
     }
 
     /// Starts a download and returns its events.
     pub(super) async fn get(&self, link: &str, output: &Path) -> anyhow::Result<Lines<GetEvent>> {
         let output = output.display().to_string();
-        let request = GetRequest { target: link.to_owned(), output, overwrite: true, allow_weak: true };
+        let request = json!({ "target": link, "output": output, "overwrite": true, "allow_weak": true });
         Ok(self.client.lines("/v1/get", &request).await?)
     }
 
@@ -181,14 +181,14 @@ impl Node {
 
     /// Exposes a local port and returns its link.
     pub(super) async fn expose(&self, port: u16) -> anyhow::Result<String> {
-        let request = ExposeRequest { to: port.to_string(), allow_weak: true };
+        let request = json!({ "to": port.to_string(), "allow_weak": true });
         let exposed: Exposed = self.client.post("/v1/expose", &request).await?;
         Ok(exposed.link)
     }
 
     /// Opens an exposed port at a free local port.
     pub(super) async fn open(&self, link: &str) -> anyhow::Result<Opened> {
-        let request = ConnectRequest { link: link.to_owned(), at: "0".to_owned(), allow_weak: true, once: false };
+        let request = json!({ "link": link, "at": "0", "allow_weak": true });
         let mut events = self.client.lines("/v1/connect", &request).await?;
         while let Some(event) = events.next().await? {
             match event {

@@ -5,7 +5,12 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use neblo_app::{api, config::Config, node::DataDir, output::Output};
+use neblo_app::{
+    config::{Config, Overrides},
+    internal,
+    node::DataDir,
+    output::Output,
+};
 use neblo_behaviour::Handle;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -56,15 +61,16 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
 
 /// Starts a node in this process that also serves the API. So both kinds of program have the same paths.
 async fn embed(data_dir: &Path, first: &Node) -> anyhow::Result<neblo_app::node::Node> {
-    let config = Config {
-        network: "bench".into(),
+    let overrides = Overrides {
+        network: Some("bench".into()),
         listen: vec![LISTEN.parse()?],
         bootstrap: vec![first.bootstrap.parse()?],
-        ..Config::default()
+        ..Overrides::default()
     };
+    let config = Config::load(data_dir, overrides)?;
     let mut node = neblo_app::node::Node::start(DataDir::open(data_dir)?, config).await?;
     drop(node.join(Output::discard()));
-    tokio::spawn(api::serve(api::bind(data_dir)?, node.service().clone(), std::future::pending()));
+    tokio::spawn(internal::serve(internal::bind(data_dir)?, node.service().clone(), std::future::pending()));
     node.handle().ready().await?;
     Ok(node)
 }

@@ -57,7 +57,7 @@ impl Node {
         Self { resume_timeout_ms: Some(timeout.as_millis().try_into().unwrap_or(u32::MAX)), ..self }
     }
 
-    /// Lets the connections that it dials pause while fewer than four people are online. It needs a later node than 0.2.4.
+    /// Lets the connections that it dials pause while fewer than four people are online.
     ///
     /// Without it, only those of a token pause, as with [`Pause::NewCallers`].
     #[must_use]

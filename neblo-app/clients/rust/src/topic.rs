@@ -43,8 +43,6 @@ impl Topic {
     }
 
     /// Returns the posts that the node has now. It waits for no other member, so the newest may be missing.
-    ///
-    /// It needs a node of a later release than 0.2.4.
     pub async fn list_posts(&self) -> Result<Vec<Post>, Error> {
         let mut events = self.api.open_events("/v1/topics/list", &json!({ "topic": self.name })).await?;
         let mut posts = Vec::new();

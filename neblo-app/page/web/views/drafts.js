@@ -109,7 +109,7 @@ function publish(draft) {
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);
     await queue(async () => {
-      for await (const { event, message, done, total } of stream(path ? '/v1/publish/discreetly' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
+      for await (const { event, message, done, total } of stream(path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
         // There is one for each file. The next poll draws it.
         if (event === 'hashing') Object.assign(draft, { done, total });
         // The row of the publication lists the files that its cleaned copy lacks.

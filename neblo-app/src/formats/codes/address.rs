@@ -1,7 +1,7 @@
 //! Checks addresses that users enter, to listen on or to dial.
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-pub use neblo_host::address::Reach;
+pub(crate) use neblo_host::address::Reach;
 use neblo_host::address::{can_listen, find_dialable_peer};
 use serde::{Deserialize, Deserializer};
 
@@ -12,7 +12,7 @@ use crate::{formats::pasted::clean, problem::Problem};
 const HOSTS: [&str; 3] = ["/ip4/", "/ip6/", "/dns"];
 
 /// Parses one or more pasted addresses. Anything may stand between them, such as a comma, a line break or words.
-pub fn parse_all(text: &str) -> Result<Vec<Multiaddr>, String> {
+pub(crate) fn parse_all(text: &str) -> Result<Vec<Multiaddr>, String> {
     let mut begins: Vec<_> = HOSTS.iter().flat_map(|host| text.match_indices(host)).map(|(at, _)| at).collect();
     begins.sort_unstable();
     if begins.len() < 2 {
@@ -28,7 +28,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Multiaddr>, String> {
 }
 
 /// Parses a pasted address.
-pub fn parse(text: &str) -> Result<Multiaddr, String> {
+pub(crate) fn parse(text: &str) -> Result<Multiaddr, String> {
     let cleaned = clean(text);
     // `neblo status` and people put words before the address.
     let begin = HOSTS.iter().filter_map(|kind| cleaned.find(kind)).min();
@@ -61,7 +61,7 @@ pub(crate) fn deserialize_all<'de, D: Deserializer<'de>>(deserializer: D) -> Res
 }
 
 /// Refuses addresses that the program cannot listen on.
-pub fn check_listen(address: &Multiaddr) -> Result<(), Problem> {
+pub(crate) fn check_listen(address: &Multiaddr) -> Result<(), Problem> {
     if can_listen(address) {
         return Ok(());
     }
@@ -71,7 +71,7 @@ pub fn check_listen(address: &Multiaddr) -> Result<(), Problem> {
 }
 
 /// Refuses addresses at which nobody outside can reach this node.
-pub fn check_announce(address: &Multiaddr) -> Result<(), Problem> {
+pub(crate) fn check_announce(address: &Multiaddr) -> Result<(), Problem> {
     let parts: Vec<_> = address.iter().collect();
     let why = match (parts.as_slice(), find_obstacle(&parts)) {
         (_, Some(why)) => why,
@@ -87,7 +87,7 @@ pub fn check_announce(address: &Multiaddr) -> Result<(), Problem> {
 }
 
 /// The peer of a bootstrap address. An error says why there is none.
-pub fn bootstrap_peer(address: &Multiaddr) -> Result<PeerId, Problem> {
+pub(crate) fn bootstrap_peer(address: &Multiaddr) -> Result<PeerId, Problem> {
     if let Some(peer) = find_dialable_peer(address) {
         return Ok(peer);
     }

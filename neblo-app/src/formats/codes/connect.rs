@@ -15,7 +15,7 @@ const SCHEME: &str = Scheme::Connect.prefix();
 const VERSION: u8 = 1;
 
 /// A secret that only the link contains.
-pub type Password = [u8; 16];
+pub(crate) type Password = [u8; 16];
 
 /// Leads to a port that a node exposes.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,45 +1,15 @@
-//! `neblo-join:` codes of networks that are no circles. [`neblo_host::JoinCode`] reads and writes all codes.
+//! Words the errors of `neblo-join:` codes. [`neblo_host::JoinCode`] reads and writes them.
 
-use std::{fmt, str::FromStr};
-
-use libp2p::{Multiaddr, PeerId};
-use neblo_host::circle::Network;
-use neblo_host::code::{self, CodeError, JoinCode};
-pub use neblo_host::code::{MAX_ADDRESSES, MAX_PEERS};
+use neblo_host::code::{CodeError, JoinCode};
 
 use super::{Scheme, name_command};
-use crate::formats::network::Policy;
 
 /// The prefix of a code.
-pub const SCHEME: &str = Scheme::Invitation.prefix();
-
-/// An invitation to a network.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Invitation {
-    /// Name of the network. A slash and the secret follow that of a closed one.
-    pub network: String,
-    /// Its join cost.
-    pub join_cost: u8,
-    /// Its path policy.
-    pub policy: Policy,
-    /// Number of members at which its subgroups are full.
-    pub subgroup_size: u8,
-    /// Peers to join through.
-    pub peers: Vec<InvitedPeer>,
-}
-
-/// A peer to join through.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InvitedPeer {
-    /// The peer.
-    pub id: PeerId,
-    /// Its addresses, without `/p2p/`.
-    pub addresses: Vec<Multiaddr>,
-}
+const SCHEME: &str = Scheme::Invitation.prefix();
 
 /// The reason why a code cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvitationError {
+pub(crate) enum InvitationError {
     /// It is a link to content.
     #[error("this is a link to a file or folder, not an invitation")]
     Link,
@@ -68,7 +38,7 @@ pub enum InvitationError {
 
 impl InvitationError {
     /// The next step for the user.
-    pub fn hint(&self) -> &'static str {
+    pub(crate) fn hint(&self) -> &'static str {
         match self {
             Self::Link => name_command(Scheme::Content),
             Self::Service => name_command(Scheme::Connect),
@@ -94,54 +64,6 @@ impl From<CodeError> for InvitationError {
     }
 }
 
-impl Invitation {
-    /// The addresses of all peers, in the format of `--bootstrap`.
-    pub fn bootstrap(&self) -> Vec<Multiaddr> {
-        self.to_code().bootstrap()
-    }
-
-    /// Drops the third peer if the QR code would become too large.
-    pub fn shortened(mut self) -> Self {
-        self.peers.truncate(self.to_code().shortened().peers.len());
-        self
-    }
-
-    fn to_code(&self) -> JoinCode {
-        let mut network = Network::from_full_name(&self.network);
-        (network.join_cost, network.subgroup_size) = (self.join_cost, self.subgroup_size);
-        network.has_paper_policy = self.policy == Policy::Paper;
-        let peers = self.peers.iter().map(|peer| code::InvitedPeer::new(peer.id, peer.addresses.clone()));
-        JoinCode::new(network, peers.collect())
-    }
-}
-
-impl fmt::Display for Invitation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_code().fmt(f)
-    }
-}
-
-impl FromStr for Invitation {
-    type Err = InvitationError;
-
-    /// Parses a pasted code, in either case, with or without other words around it.
-    ///
-    /// It refuses the code of a circle, because this type cannot hold its pass. Give that to [`Files::join_circle`](crate::Files::join_circle).
-    fn from_str(text: &str) -> Result<Self, InvitationError> {
-        let code: JoinCode = text.parse()?;
-        if code.title().is_some() {
-            return Err(InvitationError::Senseless("it has the pass of a circle, which an `Invitation` cannot hold"));
-        }
-        Ok(Self {
-            network: code.network.write_full_name(),
-            join_cost: code.network.join_cost,
-            policy: Policy::of(&code.network),
-            subgroup_size: code.network.subgroup_size,
-            peers: code.peers.into_iter().map(|peer| InvitedPeer { id: peer.id, addresses: peer.addresses }).collect(),
-        })
-    }
-}
-
 /// Parses any code, and words its error.
 pub(crate) fn parse_code(text: &str) -> Result<JoinCode, crate::problem::Problem> {
     text.parse()
@@ -151,26 +73,22 @@ pub(crate) fn parse_code(text: &str) -> Result<JoinCode, crate::problem::Problem
 
 #[cfg(test)]
 mod tests {
+    use neblo_host::{circle::Network, code::InvitedPeer};
+
     use super::*;
 
-    fn invitation() -> Invitation {
+    fn write_code() -> String {
         let id = "12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA".parse().unwrap();
-        let peers = vec![InvitedPeer { id, addresses: vec!["/ip4/198.51.100.7/tcp/4001".parse().unwrap()] }];
-        let network = "chess/a4dqobyha4dqobyha4dqobyha4".into();
-        Invitation { network, join_cost: 3, policy: Policy::Paper, subgroup_size: 8, peers }
-    }
-
-    #[test]
-    fn an_invitation_reads_back() {
-        assert_eq!(invitation().to_string().parse(), Ok(invitation()));
+        let peer = InvitedPeer::new(id, vec!["/ip4/198.51.100.7/tcp/4001".parse().unwrap()]);
+        JoinCode::new(Network::from_full_name("chess/a4dqobyha4dqobyha4dqobyha4"), vec![peer]).to_string()
     }
 
     #[test]
     fn each_damage_is_named() {
-        let text = invitation().to_string();
+        let text = write_code();
         let says = |text: &str, part: &str| {
-            let error = text.parse::<Invitation>().unwrap_err();
-            assert!(error.to_string().contains(part), "{text}: {error}");
+            let error = parse_code(text).unwrap_err();
+            assert!(error.message.contains(part), "{text}: {error}");
         };
         says("", "not an invitation");
         says("neblo:5f1c", "a link");

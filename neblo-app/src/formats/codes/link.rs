@@ -17,8 +17,8 @@ use std::{fmt, str::FromStr};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 pub(crate) use pasted::has_root;
-pub use pasted::read;
-pub use short::ShortLink;
+pub(crate) use pasted::read;
+pub(crate) use short::ShortLink;
 pub(crate) use wanted::{Inside, Wanted};
 
 use super::Scheme;
@@ -28,9 +28,9 @@ use crate::formats::{
 };
 
 /// Longest text accepted as a link.
-pub const MAX_LINK: usize = 2048;
+pub(crate) const MAX_LINK: usize = 2048;
 /// Longest network name in a link.
-pub const MAX_NETWORK: usize = 64;
+pub(crate) const MAX_NETWORK: usize = 64;
 
 const SCHEME: &str = Scheme::Content.prefix();
 /// Characters to encode: all but those that RFC 3986 calls unreserved.
@@ -38,7 +38,7 @@ const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 
 /// The kind of content behind a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// One file.
     File,
     /// A folder. Its content is a manifest of files.
@@ -47,7 +47,7 @@ pub enum Kind {
 
 /// A `neblo:` link.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Link {
+pub(crate) struct Link {
     /// Name of the network where the content was published.
     pub network: String,
     /// Root of the content's BLAKE3 tree.
@@ -62,7 +62,7 @@ pub struct Link {
 
 /// The reason why a link cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum LinkError {
+pub(crate) enum LinkError {
     /// It does not start with `neblo:`.
     #[error("a link starts with `neblo:`, this starts with {0:?}; copy the whole link")]
     Scheme(String),
@@ -122,7 +122,7 @@ pub enum LinkError {
 
 impl Link {
     /// Checks that all parts survive writing and parsing the link.
-    pub fn check(&self) -> Result<(), LinkError> {
+    pub(crate) fn check(&self) -> Result<(), LinkError> {
         check_network_name(&self.network).map_err(|why| bad_value("net", &self.network, why))?;
         check_name(&self.name).map_err(|e| bad_name(&self.name, &e))?;
         if self.len > MAX_CONTENT_LEN {
@@ -132,16 +132,8 @@ impl Link {
     }
 
     /// The short form for users, which every shell reads as one word.
-    pub fn short(&self) -> ShortLink<'_> {
+    pub(crate) fn short(&self) -> ShortLink<'_> {
         ShortLink(self)
-    }
-
-    /// Refuses a link of another network than `here`.
-    pub fn check_network(&self, here: &str) -> Result<(), LinkError> {
-        if self.network == here {
-            return Ok(());
-        }
-        Err(LinkError::ForeignNetwork { link: self.network.clone(), here: here.to_owned() })
     }
 }
 
@@ -198,13 +190,13 @@ impl FromStr for Link {
 }
 
 /// Converts a link from the form for programs to the form for users.
-pub fn to_short(link: &str) -> String {
+pub(crate) fn to_short(link: &str) -> String {
     link.parse::<Link>().map_or_else(|_| link.to_owned(), |link| link.short().to_string())
 }
 
 /// A user's request for content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     /// A whole link.
     Link(Link),
     /// Only a root. The leaders know its name and length.
@@ -213,7 +205,7 @@ pub enum Target {
 
 impl Target {
     /// Root of the requested content.
-    pub fn root(&self) -> &Root {
+    pub(crate) fn root(&self) -> &Root {
         match self {
             Target::Link(link) => &link.root,
             Target::Root(root) => root,
@@ -246,7 +238,7 @@ impl FromStr for Target {
 }
 
 /// Parses a root of 64 hex digits.
-pub fn parse_root(text: &str) -> Result<Root, LinkError> {
+pub(crate) fn parse_root(text: &str) -> Result<Root, LinkError> {
     let mut root = [0; 32];
     hex::decode_to_slice(text, &mut root).map_err(|_| {
         let why = match text.char_indices().find(|(_, c)| !c.is_ascii_hexdigit()) {
@@ -371,13 +363,6 @@ mod tests {
     fn unknown_parameters_are_left_for_later_versions() {
         let text = format!("{}&via=x", link());
         assert_eq!(text.parse::<Link>().unwrap(), link());
-    }
-
-    #[test]
-    fn foreign_network_is_refused_by_name() {
-        link().check_network("main").unwrap();
-        let error = link().check_network("test").unwrap_err().to_string();
-        assert!(error.contains("--network main"), "{error}");
     }
 
     #[test]

@@ -12,12 +12,12 @@
 //!
 //! [`Scheme`] tells them apart, so that each command can name the right one. The host's `envelope` writes and reads the binary codes.
 
-pub mod address;
+pub(crate) mod address;
 pub(crate) mod circle;
 pub(crate) mod connect;
 pub(crate) mod follow;
-pub mod invitation;
-pub mod link;
+pub(crate) mod invitation;
+pub(crate) mod link;
 pub(crate) mod service;
 
 pub(crate) use neblo_host::code::Scheme;

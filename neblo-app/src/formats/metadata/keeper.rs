@@ -23,7 +23,7 @@ pub(crate) struct KeeperMark {
     identity: [u8; 32],
     #[serde(rename = "s", with = "byte_array")]
     signature: [u8; 64],
-    /// Whether it serves copies while they grow. Release 0.2.4 does not.
+    /// Says that it serves copies while they grow. The protocol requires it to be true.
     #[serde(rename = "g", default)]
     serves_growing: bool,
 }
@@ -37,10 +37,6 @@ impl KeeperMark {
         };
         // It is far shorter than the limit.
         cbor::encode(&mark, MAX_ENCODED).unwrap_or_default()
-    }
-
-    pub(crate) fn serves_growing(payload: &[u8]) -> bool {
-        cbor::decode(payload, MAX_ENCODED).is_ok_and(|mark: Self| mark.serves_growing)
     }
 
     /// Returns the keeper that an untrusted row names, if its signature is right.
@@ -98,7 +94,7 @@ impl Declined {
         cbor::add_key(&mark, "x", &signed, MAX_ENCODED).unwrap_or(mark)
     }
 
-    /// Reads it from a keeper's untrusted row, if its signature is right. Keepers of release 0.2.2 send none.
+    /// Reads it from a keeper's untrusted row, if its signature is right.
     pub(crate) fn read(payload: &[u8], row_key: &[u8; 32]) -> Option<Self> {
         #[derive(Deserialize)]
         struct Row {
@@ -183,7 +179,7 @@ mod tests {
     #[test]
     fn a_keepers_row_names_what_it_declines_or_says_that_there_is_more() {
         let row = write_row(&Declined::new(list_ids(2)));
-        assert!(KeeperMark::read(&row, &[5; 32]).is_some(), "earlier releases read the row");
+        assert!(KeeperMark::read(&row, &[5; 32]).is_some(), "the added key leaves the mark readable");
         let read = Declined::read(&row, &[5; 32]).unwrap();
         assert_eq!(list_ids(3).map(|id| read.contains(id)).collect::<Vec<_>>(), [true, true, false]);
         assert!(!read.is_cut);
@@ -194,9 +190,7 @@ mod tests {
     #[test]
     fn a_keeper_of_release_0_2_4_serves_no_growing_copies() {
         let row = KeeperMark::encode(&to_keypair([2; 32]), &[5; 32]);
-        assert!(KeeperMark::serves_growing(&row));
-        let older = KeeperMark { serves_growing: false, ..cbor::decode(&row, MAX_ENCODED).unwrap() };
-        assert!(!KeeperMark::serves_growing(&cbor::encode(&older, MAX_ENCODED).unwrap()));
+        assert!(cbor::decode::<KeeperMark>(&row, MAX_ENCODED).unwrap().serves_growing);
     }
 
     #[test]

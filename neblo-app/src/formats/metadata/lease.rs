@@ -152,7 +152,7 @@ mod tests {
         let photo = describe_photo();
         let lease = Lease::sign([1; 32], 7, 100, &photo).unwrap();
         let payload = lease.add_to(&photo.encode_since(70).unwrap()).unwrap();
-        assert_eq!(Metadata::decode(&payload).unwrap(), photo, "earlier releases read the row");
+        assert_eq!(Metadata::decode(&payload).unwrap(), photo, "the lease leaves the metadata readable");
         assert_eq!(Lease::read(&payload, &photo), Some(lease));
         assert_eq!([68, 69, 100, 101].map(|today| lease.is_current(today)), [false, true, true, false]);
 

@@ -51,7 +51,7 @@ pub(crate) fn hash_path(path: &str) -> u64 {
     blake3::hash(path.as_bytes()).as_bytes().first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
-/// No file has such a path, so earlier releases never ask for it.
+/// No file has such a path, so it cannot be mistaken for one.
 fn name_time_list(nth: usize) -> String {
     format!("/times/{nth}")
 }

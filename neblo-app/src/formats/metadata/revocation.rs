@@ -1,7 +1,7 @@
 //! The rows with which a publisher takes a version back from keepers, whole or file by file (design D38).
 //!
-//! Release 0.2.2 knows only the [`Revocation`], which ends a whole copy. So a row that withdraws files carries one too. Newer nodes
-//! read the [`Change`] beside it, and go on serving the other files.
+//! Each row has a [`Revocation`], which alone ends a whole copy. A [`Change`] beside it names single files, and keepers then go on
+//! serving the others.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ struct Change {
     files: Option<Vec<RootPrefix>>,
     #[serde(rename = "s", with = "crate::formats::cbor::byte_array")]
     signature: [u8; 64],
-    /// Says that the publisher has deleted all files. Release 0.2.3 drops this field, so it has a signature of its own.
+    /// Says that the publisher has deleted all files. The signature above does not cover this field, so it has its own.
     #[serde(rename = "g", default, skip_serializing_if = "Option::is_none")]
     deletion: Option<Box<Deletion>>,
 }
@@ -72,7 +72,7 @@ struct WithChange<T> {
 pub(crate) enum Scope<'a> {
     /// These files, which may be none.
     Files(&'a [RootPrefix]),
-    /// All, unless a row for some of its files exists. An older member may have passed that row on without its list.
+    /// All, unless a row for some of its files exists. A member may have passed that row on without its list.
     Unspecified,
     /// All. Keepers may use the files for the next version.
     Version,

@@ -9,21 +9,21 @@ use std::fmt;
 
 use crate::formats::{names::is_deceptive, root::Root, spelling::is_symbol};
 
-pub use parse::{ParseError, parse};
-pub use wire::{MAX_ENCODED, WireError};
+pub(crate) use parse::{ParseError, parse};
+pub(crate) use wire::WireError;
 
 /// Most nodes in a query tree.
-pub const MAX_NODES: usize = 16;
+pub(crate) const MAX_NODES: usize = 16;
 /// Most words, phrases and prefixes in total.
-pub const MAX_TERMS: usize = 8;
+pub(crate) const MAX_TERMS: usize = 8;
 /// Longest text in bytes, both as typed and in the tree.
-pub const MAX_TEXT: usize = 512;
+pub(crate) const MAX_TEXT: usize = 512;
 /// Fewest characters before a `*`.
-pub const MIN_PREFIX: usize = 3;
+pub(crate) const MIN_PREFIX: usize = 3;
 
 /// A condition on search results.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Query {
+pub(crate) enum Query {
     /// A word in the name or tags.
     Term(String),
     /// Consecutive words.
@@ -58,7 +58,7 @@ pub enum Query {
 
 /// Comparison of sizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Comparison {
+pub(crate) enum Comparison {
     /// `<`
     Less,
     /// `<=`
@@ -85,7 +85,7 @@ impl fmt::Display for Comparison {
 
 /// The reason why a query is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum QueryError {
+pub(crate) enum QueryError {
     /// Too many conditions.
     #[error("the query has more than {MAX_NODES} conditions; make it shorter")]
     TooManyNodes,
@@ -117,7 +117,7 @@ pub enum QueryError {
 
 impl Query {
     /// Checks all limits. A query that passes can be encoded and searched.
-    pub fn check(&self) -> Result<(), QueryError> {
+    pub(crate) fn check(&self) -> Result<(), QueryError> {
         let mut tally = Tally::default();
         // Avoids recursion, because the tree may be deeper than the stack allows.
         let mut open = vec![self];
@@ -146,7 +146,7 @@ impl Query {
     }
 
     /// The same query, but each word also finds longer ones: `photo` finds `photos`. `None` if all words are too short.
-    pub fn widen(&self) -> Option<Self> {
+    pub(crate) fn widen(&self) -> Option<Self> {
         let widen_parts = |parts: &[Query]| -> Option<Vec<Query>> {
             let widened: Vec<_> = parts.iter().map(Query::widen).collect();
             if widened.iter().all(Option::is_none) {
@@ -163,12 +163,12 @@ impl Query {
     }
 
     /// Encodes the query for a leader.
-    pub fn encode(&self) -> Result<Vec<u8>, WireError> {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, WireError> {
         wire::encode(self)
     }
 
     /// Decodes and checks an untrusted query.
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         wire::decode(bytes)
     }
 }

@@ -25,7 +25,7 @@ const MAX_DEPTH: usize = 16;
 
 /// The reason why text is not a query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ParseError {
+pub(crate) enum ParseError {
     /// Nothing was typed.
     #[error("the query is empty; give at least one word, such as `neblo search holiday`")]
     Empty,
@@ -46,7 +46,7 @@ pub enum ParseError {
 }
 
 /// Parses a query.
-pub fn parse(text: &str) -> Result<Query, ParseError> {
+pub(crate) fn parse(text: &str) -> Result<Query, ParseError> {
     if text.trim().is_empty() {
         return Err(ParseError::Empty);
     }
@@ -88,7 +88,7 @@ pub fn parse(text: &str) -> Result<Query, ParseError> {
     }
 }
 
-/// Drops symbols beside words. Leaders of version 0.1 refuse them, and the words find the names.
+/// Drops symbols beside words. The words alone find the names.
 fn leave_out_symbols(query: Query) -> Query {
     match query {
         Query::And(mut parts) => {

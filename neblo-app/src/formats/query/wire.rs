@@ -6,11 +6,11 @@ use super::{Comparison, MAX_NODES, Query, QueryError};
 use crate::formats::cbor::{self, CborError};
 
 /// Longest encoding of a valid query.
-pub const MAX_ENCODED: usize = 1536;
+pub(crate) const MAX_ENCODED: usize = 1536;
 
 /// The reason why bytes are not a query.
 #[derive(Debug, thiserror::Error)]
-pub enum WireError {
+pub(crate) enum WireError {
     /// The bytes do not encode a list of nodes.
     #[error("bad query: {0}")]
     Cbor(#[from] CborError),

@@ -20,7 +20,7 @@ use tokio::{io::AsyncRead, time::timeout};
 use tokio_util::io::ReaderStream;
 
 use super::{
-    ExtendedPublishRequest, PublishEvent, PublishOptions, TransferId,
+    PublishEvent, PublishRequest, TransferId,
     responses::{ErrorEvent, ErrorResponse},
     routes::{ForgetTransfers, HitNumber, NO_SUCH_CALL, REQUEST_HEADER},
     socket_path,
@@ -84,16 +84,7 @@ impl Client {
     /// Publishes everything that `input` yields. The node keeps a copy.
     pub async fn publish_bytes(
         &self,
-        request: &ExtendedPublishRequest,
-        input: impl AsyncRead + Send + 'static,
-    ) -> Result<Lines<PublishEvent>, Problem> {
-        self.publish_input(&request.clone().into(), input).await
-    }
-
-    /// Does the same with all options.
-    pub(crate) async fn publish_input(
-        &self,
-        request: &PublishOptions,
+        request: &PublishRequest,
         input: impl AsyncRead + Send + 'static,
     ) -> Result<Lines<PublishEvent>, Problem> {
         let request = HeaderValue::from_maybe_shared(encode(request)?)

@@ -6,8 +6,8 @@ use std::fmt::Debug;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    CommandSearchEvent, ConnectEvent, ConnectRequest, FileId, FolderListing, GetEvent, GetOptions, PublishEvent,
-    PublishOptions, SearchEvent, SearchHit, SearchOptions, Status, UserFolder,
+    CommandSearchEvent, ConnectEvent, ConnectRequest, FileId, FolderListing, GetEvent, GetRequest, PublishEvent,
+    PublishRequest, SearchEvent, SearchHit, SearchRequest, Status, UserFolder,
 };
 use crate::problem::Problem;
 use neblo_fuzz::{Run, fuzz_tests};
@@ -28,15 +28,15 @@ fn fuzz(run: Run) {
     let problem = || Problem::usage("no link").hint("copy it again");
     fuzz_json(run, "status", &[Status { clock_ahead: -7, trouble: Some(name()), ..Status::default() }]);
     let (tags, id) = (vec![("year".into(), "2026".into())], FileId { device: 1, inode: 2 });
-    let publish = PublishOptions { path: name(), tags, file: Some(id), follow: true, ..Default::default() };
+    let publish = PublishRequest { path: name(), tags, file: Some(id), follow: true, ..Default::default() };
     fuzz_json(run, "request to publish", &[publish]);
     let (folder, umask) = (Some(UserFolder::new(id, true)), Some(0o22));
     let get =
-        GetOptions { target: name(), output: "/a".into(), timeout_ms: Some(9), folder, umask, ..Default::default() };
+        GetRequest { target: name(), output: "/a".into(), timeout_ms: Some(9), folder, umask, ..Default::default() };
     fuzz_json(run, "request to fetch", &[get]);
-    let search = SearchOptions { query: name(), limit: 9, terminal: Some(7), preview: 3, ..Default::default() };
+    let search = SearchRequest { query: name(), limit: 9, terminal: Some(7), preview: 3, ..Default::default() };
     fuzz_json(run, "request to search", &[search]);
-    let connect = ConnectRequest { link: name(), at: "9090".into(), allow_weak: false, once: true };
+    let connect = ConnectRequest { link: name(), at: "9090".into(), allow_weak: false, once: true, pause: None };
     fuzz_json(run, "request to connect", &[connect]);
     let hashing = PublishEvent::Hashing { done: 1, total: 2 };
     fuzz_json(run, "events of publishing", &[hashing, PublishEvent::Announcing, PublishEvent::Error(problem())]);

@@ -17,7 +17,7 @@ use prometheus_client::{
 };
 use tokio::net::TcpListener;
 
-use super::{CommandStatus, NodeUse, responses::ErrorResponse};
+use super::{NodeUse, Status, responses::ErrorResponse};
 use crate::{node::Service, problem::Problem};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -44,7 +44,7 @@ async fn answer(State(service): State<Service>, headers: HeaderMap) -> Result<Re
     Ok(([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response())
 }
 
-fn collect(status: &CommandStatus, using: NodeUse) -> Registry {
+fn collect(status: &Status, using: NodeUse) -> Registry {
     let mut registry = Registry::with_prefix("neblo");
     let gauges = [
         ("ready", "1 if the node can publish and search", usize::from(status.ready)),

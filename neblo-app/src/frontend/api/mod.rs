@@ -22,7 +22,7 @@ mod programs;
 pub(crate) mod requests;
 mod responses;
 mod routes;
-mod server;
+pub(crate) mod server;
 mod token_port;
 mod viewing;
 
@@ -36,13 +36,12 @@ pub(crate) use page::add_opening;
 pub(crate) use page::{PageAddress, PageRequest};
 pub(crate) use responses::ErrorResponse;
 pub(crate) use routes::build_router;
-pub(crate) use server::keep_serving;
-pub use server::{bind, serve};
+pub(crate) use server::{bind, keep_serving};
 #[cfg(feature = "page")]
 pub(crate) use viewing::build_media_router;
 
 /// Name of the socket in the data directory.
-pub const SOCKET_FILE: &str = "neblo.sock";
+const SOCKET_FILE: &str = "neblo.sock";
 
 /// The socket of the node on `data_dir`.
 pub fn socket_path(data_dir: &Path) -> PathBuf {

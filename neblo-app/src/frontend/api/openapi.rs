@@ -14,7 +14,7 @@ use schemars::{
 use serde_json::{Value, json};
 
 use super::{
-    PublishOptions,
+    PublishRequest,
     programs::{Caller, PROGRAM_HEADER, STREAM_PROTOCOL, Switching, Upgrade},
     requests::OptionalJson,
     responses::{ErrorEvent, ErrorResponse, Events},
@@ -129,7 +129,7 @@ impl Describe for Body {
 
 impl Describe for HeaderMap {
     fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {
-        let options = schemas.subschema_for::<PublishOptions>();
+        let options = schemas.subschema_for::<PublishRequest>();
         let schema = json!({ "type": "string", "contentMediaType": "application/json", "contentSchema": options });
         add_parameter(operation, json!({ "name": REQUEST_HEADER, "in": "header", "required": true, "schema": schema }));
     }

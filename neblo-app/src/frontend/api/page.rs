@@ -12,7 +12,7 @@ use multer::{Constraints, Multipart, SizeLimit};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, PublishOptions, TransferId, WishRequest,
+    DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, PublishRequest, TransferId, WishRequest,
     requests::{OptionalJson, read_query},
     responses::{Answer, Events, stream_events},
 };
@@ -154,7 +154,7 @@ pub(super) async fn preview_path(State(service): State<Service>, Json(path): Jso
 pub(super) async fn publish_draft(
     State(service): State<Service>,
     Path(draft): Path<u32>,
-    options: OptionalJson<PublishOptions>,
+    options: OptionalJson<PublishRequest>,
 ) -> Events<PublishEvent> {
     stream_events(|events| async move { service.publications.publish_draft(draft, options.0, events).await })
 }

@@ -126,7 +126,7 @@ impl_arguments!(A B C D);
 #[serde(expecting = "no fields")]
 struct NoFields {}
 
-/// A body that earlier releases did not read. It may be empty or `null`.
+/// A body that may be empty or `null`.
 pub(crate) struct OptionalJson<T>(pub(crate) T);
 
 impl<T: Default + DeserializeOwned, S: Send + Sync> FromRequest<S> for OptionalJson<T> {

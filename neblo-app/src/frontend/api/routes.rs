@@ -9,11 +9,11 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CodeRequest, CommandInvitation, CommandSearchEvent, ConnectEvent, ConnectOptions, ConnectRequest, ExposeOptions,
-    Exposed, FolderListing, FolderRequest, GetEvent, GetOptions, InviteRequest, KeepRequest, KeeperStatus,
-    KeptConnection, KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer,
-    ListedWish, NodeNeed, Paths, Peer, Preferences, PublishEvent, PublishOptions, RefuseRequest, SearchOptions,
-    Transfer, TransferId, UnexposeRequest, UnpublishOptions, chooser, page, programs, requests,
+    CodeRequest, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, FolderListing,
+    FolderRequest, GetEvent, GetRequest, Invitation, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
+    KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer, ListedWish, NodeNeed,
+    Paths, Peer, Preferences, PublishEvent, PublishRequest, RefuseRequest, SearchRequest, Transfer, TransferId,
+    UnexposeRequest, UnpublishRequest, chooser, page, programs, requests,
     responses::{Answer, ErrorResponse, Events, stream_events},
     viewing,
 };
@@ -25,7 +25,7 @@ use crate::{
 
 /// The error for an unknown path.
 pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
-/// Header that carries [`PublishOptions`] as JSON when the body is the content.
+/// Header that carries [`PublishRequest`] as JSON when the body is the content.
 pub(super) const REQUEST_HEADER: &str = "neblo-request";
 /// Longest request body, except for published content.
 const MAX_REQUEST: usize = 256 * 1024;
@@ -64,7 +64,7 @@ pub(super) fn build_token_router(service: Service) -> Router {
 
 routes! {
     add_framework_routes, describe_framework_routes;
-    get "/v1/framework" programs::describe: "Says that the node offers the framework to programs. An older node refuses this route",
+    get "/v1/framework" programs::describe: "Says that the node offers the framework to programs",
     post "/v1/states" programs::watch_states: "Reports the node's state, and then each change",
     post "/v1/dial" programs::dial: "Opens a connection, and holds it until the caller disconnects",
     post "/v1/listen" programs::listen: "Listens under a name, until the caller disconnects",
@@ -105,13 +105,12 @@ routes! {
 
     get "/v1/publications" publications: "Lists the publications",
     post "/v1/publish" publish: "Publishes a file or folder",
-    post "/v1/publish/discreetly" publish: "Publishes too. A node that would ignore `clean` and `no_dates` refuses this route",
     post "/v1/publish/bytes" publish_bytes: "Publishes the body. The node keeps a copy",
     post "/v1/publications/check" check_publications: "Looks at all published files now",
     post "/v1/publications/follow" choose_to_follow: "Chooses whether the node publishes each new version",
     post "/v1/unpublish" unpublish: "Ends a publication",
     post "/v1/last-copies" last_copies: "Names the last copies that some orders would destroy, and changes nothing",
-    get "/v1/batch" batch: "Reports the next batch. A node that would ignore `later` refuses this route",
+    get "/v1/batch" batch: "Reports the next batch",
 
     get "/v1/keeper" keeper: "Reports what the node keeps for others",
     post "/v1/keeper" keep: "Makes the node a keeper, or deletes its copies",
@@ -156,10 +155,8 @@ routes! {
 
     get "/v1/exposed" exposed: "Lists the exposed addresses",
     post "/v1/expose" expose: "Lets others reach a local address",
-    post "/v1/expose/pausing" expose: "Exposes too. A node that would ignore `pause` refuses this route",
     post "/v1/unexpose" unexpose: "Stops exposing an address",
     post "/v1/connect" connect: "Offers another node's service at a local address, until the caller disconnects",
-    post "/v1/connect/pausing" connect: "Connects too. A node that would ignore `pause` refuses this route",
     get "/v1/connections" connections: "Lists the services that the node keeps at local addresses",
     post "/v1/connections" keep_connected: "Begins to keep a service at a local address, and returns at once",
     post "/v1/connections/remove" disconnect: "Ends that for a link",
@@ -190,7 +187,7 @@ async fn refuse_method() -> (StatusCode, ErrorResponse) {
     (StatusCode::METHOD_NOT_ALLOWED, Problem::usage("this call needs another method").into())
 }
 
-async fn status(State(service): State<Service>) -> Answer<super::CommandStatus> {
+async fn status(State(service): State<Service>) -> Answer<super::Status> {
     Ok(Json(service.report_status().await?))
 }
 
@@ -202,11 +199,11 @@ async fn allow_weak(State(service): State<Service>, Json(allow): Json<bool>) -> 
     Ok(Json(service.set_consent(allow).await?))
 }
 
-async fn invitation(service: State<Service>) -> Answer<CommandInvitation> {
+async fn invitation(service: State<Service>) -> Answer<Invitation> {
     invite(service, Json(InviteRequest::default())).await
 }
 
-async fn invite(State(service): State<Service>, Json(request): Json<InviteRequest>) -> Answer<CommandInvitation> {
+async fn invite(State(service): State<Service>, Json(request): Json<InviteRequest>) -> Answer<Invitation> {
     Ok(Json(service.invite(request).await?))
 }
 
@@ -254,7 +251,7 @@ async fn check_publications(State(service): State<Service>) -> Json<()> {
     Json(())
 }
 
-async fn publish(State(service): State<Service>, Json(request): Json<PublishOptions>) -> Events<PublishEvent> {
+async fn publish(State(service): State<Service>, Json(request): Json<PublishRequest>) -> Events<PublishEvent> {
     stream_events(|events| async move { service.publications.publish(request, events).await })
 }
 
@@ -269,15 +266,15 @@ async fn publish_bytes(
     body: Body,
 ) -> Result<Events<PublishEvent>, ErrorResponse> {
     let missing = || Problem::usage(format!("the header {REQUEST_HEADER} needs a request as JSON"));
-    let request: PublishOptions = requests::read_json(headers.get(REQUEST_HEADER).ok_or_else(missing)?.as_bytes())?;
+    let request: PublishRequest = requests::read_json(headers.get(REQUEST_HEADER).ok_or_else(missing)?.as_bytes())?;
     let bytes = body.into_data_stream();
     Ok(stream_events(|events| async move { service.publications.publish_bytes(request, bytes, events).await }))
 }
 
 async fn unpublish(
     State(service): State<Service>,
-    Json(request): Json<UnpublishOptions>,
-) -> Answer<super::UnpublishResult> {
+    Json(request): Json<UnpublishRequest>,
+) -> Answer<super::Unpublished> {
     Ok(Json(service.publications.unpublish(request).await?))
 }
 
@@ -316,7 +313,7 @@ async fn exposed(State(service): State<Service>) -> Json<Vec<ListedExposure>> {
     Json(service.tunnels.list_exposures())
 }
 
-async fn expose(State(service): State<Service>, Json(request): Json<ExposeOptions>) -> Answer<ListedExposure> {
+async fn expose(State(service): State<Service>, Json(request): Json<ExposeRequest>) -> Answer<ListedExposure> {
     Ok(Json(service.tunnels.expose(request).await?))
 }
 
@@ -324,11 +321,11 @@ async fn unexpose(State(service): State<Service>, Json(request): Json<UnexposeRe
     Ok(Json(service.tunnels.unexpose(request).await?))
 }
 
-async fn connect(State(service): State<Service>, Json(request): Json<ConnectOptions>) -> Events<ConnectEvent> {
+async fn connect(State(service): State<Service>, Json(request): Json<ConnectRequest>) -> Events<ConnectEvent> {
     stream_events(|events| async move { service.tunnels.connect(request, events).await })
 }
 
-async fn search(State(service): State<Service>, Json(request): Json<SearchOptions>) -> Events<CommandSearchEvent> {
+async fn search(State(service): State<Service>, Json(request): Json<SearchRequest>) -> Events<CommandSearchEvent> {
     stream_events(|events| async move { service.search.search(request, events).await })
 }
 
@@ -348,11 +345,11 @@ async fn folder(State(service): State<Service>, Json(request): Json<FolderReques
     Ok(Json(service.downloads.list_folder(request).await?))
 }
 
-async fn download(State(service): State<Service>, Json(request): Json<GetOptions>) -> Events<GetEvent> {
+async fn download(State(service): State<Service>, Json(request): Json<GetRequest>) -> Events<GetEvent> {
     stream_events(|events| async move { service.downloads.get(request, events).await })
 }
 
-async fn follow(State(service): State<Service>, Json(request): Json<GetOptions>) -> Events<GetEvent> {
+async fn follow(State(service): State<Service>, Json(request): Json<GetRequest>) -> Events<GetEvent> {
     stream_events(|events| async move { service.downloads.follow(request, events).await })
 }
 

@@ -26,11 +26,6 @@ impl Address {
         if let Some(warning) = &told.warning {
             env.out.say(format_args!("warning: {warning}"));
         }
-        if let Some(first) = told.addresses.first() {
-            env.out.say(format_args!(
-                "note: friends with release 0.2.2 or earlier run `neblo stop`, and then:\n  neblo up --background --bootstrap {first}"
-            ));
-        }
         Ok(())
     }
 }

@@ -64,7 +64,7 @@ impl Env {
         if allow_weak {
             return Ok(());
         }
-        let status: api::CommandStatus = client.get("/v1/status").await?;
+        let status: api::Status = client.get("/v1/status").await?;
         let is_alone = status.subgroup.as_ref().is_none_or(|subgroup| subgroup.members < 2)
             && status.computers.as_ref().is_none_or(|computers| computers.here < 2);
         let people = status.count_people().filter(|people| *people < 4 && !is_alone && status.allows_weak.is_none());

@@ -19,9 +19,9 @@ use super::{
     supervisor::restarts::cancel_restarts,
 };
 use crate::{
-    config::{Config, Overrides, Settings},
+    config::{Config, Overrides},
     frontend::{
-        api::{Client, CommandStatus, Reached},
+        api::{Client, Reached, Status},
         foreground::circle_notices::OPEN_NETWORK,
         output::Output,
     },
@@ -188,7 +188,7 @@ impl Service {
                 // Reports errors in the settings now, not in a log.
                 let config =
                     Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
-                check_settings(&data_dir, &Settings::load(&data_dir, Overrides::default())?)?;
+                check_settings(&data_dir, &Config::load(&data_dir, Overrides::default())?)?;
                 claim_if_free(&data_dir, &unit.network)?;
                 if config.secret.is_none() {
                     env.out.say(format_args!("warning: {OPEN_NETWORK}"));
@@ -243,7 +243,7 @@ impl Service {
 /// Suggests `neblo keep` if others can reach this node. A node that has just started needs some seconds to know that.
 async fn suggest_keeping(env: &Env, data_dir: &Path) {
     let deadline = Instant::now() + REACHED_WITHIN;
-    while let Ok(status) = Client::new(data_dir).get::<CommandStatus>("/v1/status").await
+    while let Ok(status) = Client::new(data_dir).get::<Status>("/v1/status").await
         && status.circle.is_some()
         && !status.is_keeper
         && Instant::now() < deadline

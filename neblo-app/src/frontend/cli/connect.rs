@@ -21,7 +21,7 @@ use super::{
 use crate::{
     formats::codes::{connect::ConnectLink, service::ServiceAddress},
     frontend::{
-        api::{Client, ConnectEvent, ConnectOptions, Lines, Pause, cut_off, socket_path},
+        api::{Client, ConnectEvent, ConnectRequest, Lines, Pause, cut_off, socket_path},
         output::{STDOUT, check_write},
     },
     problem::{Code, Problem},
@@ -120,15 +120,14 @@ impl Connect {
             .hint("leave out --json"));
         }
         let at = if is_pipe { private_socket(&data_dir) } else { parse_endpoint(&self.at)? };
-        let request = ConnectOptions {
+        let request = ConnectRequest {
             link: link.to_string(),
             at: at.to_string(),
             allow_weak: self.allow_weak,
             once: is_pipe,
             pause: self.pause,
         };
-        let route = if self.pause.is_some() { "/v1/connect/pausing" } else { "/v1/connect" };
-        let mut events = Client::new(data_dir).lines(route, &request).await?;
+        let mut events = Client::new(data_dir).lines("/v1/connect", &request).await?;
         let mut next = env.say_if_slow("looking for the service", events.next()).await?;
         let (mut last_warning, mut warned_at) = (String::new(), Instant::now());
         while let Some(event) = next {

@@ -11,7 +11,7 @@ use neblo_platform::{desktop::find_data_folder, socket::is_listening};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    config::{CONFIG_FILE, Config, Settings, check_network, settings},
+    config::{CONFIG_FILE, Config, check_network, settings},
     formats::network::shorten_title,
     frontend::api::{Client, advise_start, socket_path},
     node::{DataDir, IDENTITY_FILE, integrity},
@@ -197,7 +197,7 @@ fn read_owners(dir: &Path) -> Option<Vec<String>> {
 }
 
 /// Refuses damaged settings before a command writes to them. The node compares the rest when it starts.
-pub(super) fn check_settings(dir: &Path, settings: &Settings) -> Result<(), Problem> {
+pub(super) fn check_settings(dir: &Path, settings: &Config) -> Result<(), Problem> {
     if settings.secret.is_some() || !dir.join(IDENTITY_FILE).exists() || is_locked(dir) {
         return Ok(());
     }

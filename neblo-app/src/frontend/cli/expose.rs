@@ -8,8 +8,7 @@ use neblo_platform::socket::IS_UNIX_SOCKET;
 
 use super::{Env, absolute};
 use crate::{
-    formats::codes::service::ServiceAddress,
-    frontend::api::{Client, ExposeOptions, Exposed, ListedExposure, Pause, UnexposeRequest},
+    frontend::api::{Client, ExposeRequest, Exposed, ListedExposure, Pause, UnexposeRequest},
     problem::Problem,
     streams::tunnel::Endpoint,
 };
@@ -52,19 +51,17 @@ pub(super) struct Expose {
 impl Expose {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let to = parse_endpoint(&self.to.or(self.port).unwrap_or_default())?;
-        let options = ExposeOptions { to: to.to_string(), allow_weak: self.allow_weak, pause: self.pause };
-        let route = if self.pause.is_some() { "/v1/expose/pausing" } else { "/v1/expose" };
+        let options = ExposeRequest { to: to.to_string(), allow_weak: self.allow_weak, pause: self.pause };
         let client = env.client_to_share(self.allow_weak).await?;
         let listed: ListedExposure =
-            env.say_if_slow("waiting until others can find the service", client.post(route, &options)).await?;
+            env.say_if_slow("waiting until others can find the service", client.post("/v1/expose", &options)).await?;
         for message in listed.exposed.warning.as_deref().into_iter().chain(warn_of_answering(&listed, self.pause)) {
             env.out.say(format_args!("warning: {message}"));
         }
         env.out.say("warning: the service itself can tell who you are; many web apps show your computer's name or your home folder, so look before you send the link");
         env.out.data(&listed, |listed| listed.exposed.link.clone());
         if !env.out.json() {
-            // An older node does not report it.
-            let host = listed.exposed.link.parse::<ServiceAddress>()?.to_host_name();
+            let host = &listed.host;
             env.out.say("for a web site, your friend runs: neblo visit LINK");
             env.out.say(format_args!("  visitors send this host name, which some sites must be told: {host}"));
             env.out.say("for any other service, your friend runs: neblo connect LINK 9090 --pause");

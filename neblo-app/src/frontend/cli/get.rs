@@ -32,7 +32,7 @@ use crate::{
         link::{Target, Wanted},
     },
     frontend::{
-        api::{Client, GetEvent, GetOptions, TransferState, cut_off},
+        api::{Client, GetEvent, GetRequest, TransferState, cut_off},
         output::Output,
     },
     problem::{Code, Problem},
@@ -212,7 +212,7 @@ impl Get {
             None => Some(self.look_at(env, into).await?),
         };
         let waits = self.timeout.is_none() && is_read_by_person(printer.out);
-        let request = GetOptions {
+        let request = GetRequest {
             target: wanted.to_string(),
             stream: writer.is_some(),
             ..self.write_options(into, destination.as_ref(), waits, if waits { PATIENCE } else { TIMEOUT })?
@@ -252,7 +252,6 @@ impl Get {
                             writer.finish(&own, self.overwrite)?;
                             absolute(&own)?
                         }
-                        // An older node does not compare its folders with those of the user.
                         (None, None) if !Path::new(&path).exists() => {
                             return Err(Problem::failed(format!(
                                 "you cannot see {path}: the node runs in a container, or has its own /tmp"
@@ -278,9 +277,9 @@ impl Get {
         destination: Option<&Destination>,
         waits: bool,
         timeout: Duration,
-    ) -> Result<GetOptions, Problem> {
+    ) -> Result<GetRequest, Problem> {
         let timeout = self.timeout.map_or(timeout, Duration::from_secs_f64);
-        Ok(GetOptions {
+        Ok(GetRequest {
             output: destination.map(|it| find_output(into, it.is_folder())).transpose()?.unwrap_or_default(),
             overwrite: self.overwrite,
             allow_weak: self.allow_weak,
@@ -290,7 +289,7 @@ impl Get {
             folder: destination.and_then(|destination| destination.seen),
             umask: read_umask(),
             waits,
-            ..GetOptions::default()
+            ..GetRequest::default()
         })
     }
 

@@ -59,12 +59,8 @@ impl Invite {
         }
         let request = api::InviteRequest { name: self.name, people: self.people.or(self.mine.then_some(0)) };
         let client = env.client()?;
-        let told: api::CommandInvitation = match request {
-            // A node of release 0.2 may still be running.
-            api::InviteRequest { name: None, people: None } => client.get("/v1/invitation").await?,
-            request => client.post("/v1/invitation", &request).await?,
-        };
-        let code = &told.invitation.code;
+        let told: api::Invitation = client.post("/v1/invitation", &request).await?;
+        let code = &told.code;
         if !env.out.json() && env.out.interactive() && std::io::stdout().is_terminal() {
             if has_unicode() && code.len() <= MAX_DRAWN {
                 env.out.say(render_qr(code, has_colours())?);
@@ -72,7 +68,7 @@ impl Invite {
             let who = if self.mine { "your other computer" } else { "your friend" };
             env.out.say(format_args!("{who} runs `neblo join CODE` with this code:"));
         }
-        env.out.data(&told, |told| told.invitation.code.clone());
+        env.out.data(&told, |told| told.code.clone());
         note_given_away(env, "code", &told.gives_away);
         env.warn_if_open(&client).await;
         match told.people {
@@ -113,9 +109,9 @@ async fn close_codes(env: &Env, code: String) -> Result<(), Problem> {
 }
 
 /// Says where the code does not work, and the ways out.
-fn explain_limit(told: &api::CommandInvitation) -> Option<String> {
+fn explain_limit(told: &api::Invitation) -> Option<String> {
     let next = told.next_step.as_deref();
-    match told.invitation.reach {
+    match told.reach {
         Reach::Internet => next.map(|next| format!("note: {next}")),
         Reach::Lan => Some(format!(
             "note: this code works only in your home network\n  next: {}, and invite again; or let a friend invite whose computer \

@@ -20,7 +20,7 @@ use super::{
     up::{ReachArgs, save_meeting},
 };
 use crate::{
-    config::{Overrides, Settings},
+    config::{Config, Overrides},
     formats::codes::{Scheme, circle::Pasted, name_command},
     frontend::{
         api::{self, Client},
@@ -116,7 +116,7 @@ impl Join {
             return env.say_if_slow("looking for your friends", report_entry(env.out, &Client::new(&data_dir))).await;
         }
         save_reach_args(&data_dir, &write_reach_args(&over))?;
-        run_node(env, &data_dir, Settings::load(&data_dir, over.clone())?, over, None).await
+        run_node(env, &data_dir, Config::load(&data_dir, over.clone())?, over, None).await
     }
 
     /// Gets the user's consent and a data directory whose node is off. Returns whether the node will meet through IPFS.
@@ -132,11 +132,11 @@ impl Join {
             stop_newcomer(env, data_dir, network).await?;
         }
         // Reports errors in the settings before anything is written.
-        let before = Settings::load(data_dir, Overrides::default())?;
+        let before = Config::load(data_dir, Overrides::default())?;
         let mut ipfs = before.ipfs.clone();
         // A code does not overrule a user who has turned it off.
         ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(code.meets));
-        let after = Settings { network: network.clone(), secret: code.network.secret, ipfs, ..before };
+        let after = Config { network: network.clone(), secret: code.network.secret, ipfs, ..before };
         after.check_meeting()?;
         claim(data_dir, network)?;
         Ok(after.ipfs.is_on())
@@ -152,7 +152,7 @@ pub(super) fn check_network_option(env: &Env, network: &str) -> Result<(), Probl
 }
 
 /// Whether the node has a place in a circle, and reaches nobody there.
-fn is_cut_off(status: &api::CommandStatus) -> bool {
+fn is_cut_off(status: &api::Status) -> bool {
     let is_alone = status.ring.as_ref().is_some_and(|ring| ring.successors == 0);
     is_alone && status.circle.as_ref().is_some_and(|circle| !circle.needs_code())
 }
@@ -166,7 +166,7 @@ pub(super) async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> 
     }
     let client = Client::new(data_dir);
     let is_outside =
-        |status: api::CommandStatus| status.ring.is_none() || status.circle.is_some_and(|circle| circle.needs_code());
+        |status: api::Status| status.ring.is_none() || status.circle.is_some_and(|circle| circle.needs_code());
     if !client.get("/v1/status").await.is_ok_and(is_outside) {
         return Err(refusal.hint(format!("to use this code, run `{}`, and try again", env.write_command("stop"))));
     }
@@ -178,7 +178,7 @@ pub(super) async fn stop_newcomer(env: &Env, data_dir: &Path, network: &str) -> 
 pub(super) async fn report_entry(out: Output, client: &Client) -> Result<(), Problem> {
     let deadline = Instant::now() + ENTERS_WITHIN;
     loop {
-        let status: api::CommandStatus = client.get("/v1/status").await?;
+        let status: api::Status = client.get("/v1/status").await?;
         let is_refused = status.circle.as_ref().is_some_and(|circle| circle.needs_code() || circle.is_turned_away);
         // A full circle lets a node onto its ring, but into no subgroup.
         let has_room = status.circle.is_none() || status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > 1);

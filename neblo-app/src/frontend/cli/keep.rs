@@ -8,8 +8,8 @@ use super::{Env, absolute};
 use crate::{
     formats::units::{Cap, describe_day, human},
     frontend::api::{
-        AdoptRequest, Client, CommandStatus, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication,
-        KeptState, LeftFolder, PlannedOrders, RefuseRequest, SaveCopyRequest,
+        AdoptRequest, Client, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication, KeptState,
+        LeftFolder, PlannedOrders, RefuseRequest, SaveCopyRequest, Status,
     },
     problem::Problem,
 };
@@ -121,7 +121,7 @@ impl Keep {
 }
 
 async fn warn_of_strangers(env: &Env, client: &Client) -> Result<(), Problem> {
-    if client.get::<CommandStatus>("/v1/status").await?.circle.is_none() {
+    if client.get::<Status>("/v1/status").await?.circle.is_none() {
         env.out.say("warning: this network is no circle, so anybody who joins it can store files on your disk");
     }
     Ok(())

@@ -17,8 +17,8 @@ use crate::{
         codes::link::{Inside, Kind, Link},
         units::{describe_day, describe_moment, human},
     },
-    frontend::api::{CommandStatus, Exposed, FolderListing, ListedPublication, PublicationState},
-    problem::{Code, Problem, quote},
+    frontend::api::{Exposed, FolderListing, ListedPublication, PublicationState, Status},
+    problem::{Problem, quote},
 };
 
 /// The list warns this many days before keepers stop serving a publication.
@@ -102,16 +102,12 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
     env.ask_about_new_versions(&client).await?;
     let listed = client.get("/v1/publications");
     let publications: Vec<ListedPublication> = env.say_if_slow("checking the published files", listed).await?;
-    let exposed: Vec<Exposed> = match client.get("/v1/exposed").await {
-        // A node of version 0.1 may still run after an update. It exposes nothing.
-        Err(problem) if problem.code == Code::NotFound => Vec::new(),
-        exposed => exposed?,
-    };
+    let exposed: Vec<Exposed> = client.get("/v1/exposed").await?;
     if publications.is_empty() && exposed.is_empty() {
         env.out.say(format_args!("nothing is published; next: {}", env.write_command("publish PATH")));
     }
     exposed.iter().for_each(|exposed| env.out.data(exposed, expose::describe));
-    let has_keepers = client.get::<CommandStatus>("/v1/status").await?.keepers > 0;
+    let has_keepers = client.get::<Status>("/v1/status").await?.keepers > 0;
     let today = find_today();
     let changed = publications.iter().filter(|it| has_changed(it) && !it.follow).count();
     for publication in &publications {
@@ -166,7 +162,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                     it.name,
                     if marks.is_empty() { String::new() } else { format!("  ({})", marks.join(", ")) },
                     publication.source_path(),
-                    publication.write_link(),
+                    publication.share_link,
                     reasons
                 )
             },

@@ -62,7 +62,7 @@ use crate::{
     config::check_network,
     formats::{codes::Scheme, names::make_absolute, pasted::is_stray},
     frontend::{
-        api::{Client, CommandStatus},
+        api::{Client, Status},
         foreground::circle_notices::OPEN_NETWORK,
         output::{self, LogWriter, Output},
     },
@@ -233,7 +233,7 @@ impl Env {
 
     /// Says so if the network of this node is open. If the node does not answer, the command's own call reports that.
     async fn warn_if_open(&self, client: &Client) {
-        if client.get::<CommandStatus>("/v1/status").await.is_ok_and(|status| status.is_open) {
+        if client.get::<Status>("/v1/status").await.is_ok_and(|status| status.is_open) {
             self.out.say(format_args!("warning: {OPEN_NETWORK}"));
         }
     }

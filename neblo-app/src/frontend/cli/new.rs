@@ -12,10 +12,10 @@ use super::{
     up::{ReachArgs, save_meeting},
 };
 use crate::{
-    config::{Overrides, Settings},
+    config::{Config, Overrides},
     formats::network::{check_title, shorten_title},
     frontend::{
-        api::{Client, CommandStatus},
+        api::{Client, Status},
         foreground::circle_notices::WRITE_RECOVERY_TEXT,
     },
     node::membership::{found_circle, was_used},
@@ -61,7 +61,7 @@ impl New {
                 .hint(format!("choose another name, or start your node there: neblo up --network {name}")));
         }
         // Reports errors in the settings before anything is written.
-        Settings::load(&data_dir, Overrides::default())?;
+        Config::load(&data_dir, Overrides::default())?;
         claim(&data_dir, name)?;
         found_circle(&data_dir, &title)?;
         self.reach.save(&data_dir)?;
@@ -87,7 +87,7 @@ impl New {
 async fn wait_for_address(client: &Client) -> Result<(), Problem> {
     let begun = Instant::now();
     loop {
-        let status: CommandStatus = client.get("/v1/status").await?;
+        let status: Status = client.get("/v1/status").await?;
         let within = if status.ipfs.is_some() { RELAY_WITHIN } else { ROUTER_WITHIN };
         if !status.is_pending || begun.elapsed() > within {
             return Ok(());

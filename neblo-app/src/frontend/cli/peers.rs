@@ -18,7 +18,7 @@ impl Peers {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
         let peers: Vec<api::Peer> = client.get("/v1/peers").await?;
-        let status: api::CommandStatus = client.get("/v1/status").await?;
+        let status: api::Status = client.get("/v1/status").await?;
         for peer in &status.outdated_peers {
             env.out.say(format_args!("note: {}", describe_outdated(peer)));
         }

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use clap::Args;
 use neblo_platform::paths::{is_pipe, is_process_path};
-use serde::de::DeserializeOwned;
 use tokio::io::AsyncRead;
 
 use self::traces::ask_about_traces;
@@ -23,18 +22,15 @@ use super::{
     input::{explain_unreadable, extract_path},
 };
 use crate::{
-    formats::{
-        codes::link::to_short,
-        metadata::{check_tag, unlisted::UNLISTED_TAG},
-    },
+    formats::{codes::link::to_short, metadata::check_tag},
     frontend::{
         api::{
-            self, Client, CommandStatus, FileId, KeeperStatus, Lines, ListedPublication, Publication, PublicationState,
-            PublishEvent, PublishOptions, cut_off, explain_partial_catalogue,
+            Client, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent, PublishRequest,
+            Status, cut_off, explain_partial_catalogue,
         },
         progress_bar::create_bar,
     },
-    problem::{Code, Problem},
+    problem::Problem,
     storage::traces::list_examples,
 };
 
@@ -163,16 +159,6 @@ impl Publish {
         let client = env.client_to_share(self.allow_weak).await?;
         if self.unlisted {
             check_unlisted(&client).await?;
-            // A node of release 0.2.2 knows only this tag. It would ignore the field, and list the file.
-            self.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
-        }
-        if self.no_copies {
-            // A node from before keepers would not remember this choice.
-            ask_for_option::<KeeperStatus>(&client, "/v1/keeper", "--no-copies").await?;
-        }
-        if self.later {
-            // An older node would list it at once.
-            ask_for_option::<api::Batch>(&client, "/v1/batch", "--later").await?;
         }
         let mut links = Vec::new();
         let published = match self.changed {
@@ -202,9 +188,9 @@ impl Publish {
     /// Publishes all that has changed, as it is now.
     async fn publish_changed(&self, env: &Env, client: &Client, links: &mut Vec<String>) -> Result<(), Problem> {
         let warned = &mut BTreeSet::new();
-        // The node looks into folders only every few minutes. An older one refuses this route.
+        // The node looks into folders only every few minutes.
         let checking = client.post::<()>("/v1/publications/check", &());
-        let _is_older = env.say_if_slow("looking for changes", checking).await;
+        env.say_if_slow("looking for changes", checking).await?;
         let mut changed: Vec<ListedPublication> = client.get("/v1/publications").await?;
         let unchecked = list_examples(changed.iter().filter(|it| it.drive_silent).map(|it| &it.publication.name));
         changed.retain(has_changed);
@@ -215,12 +201,12 @@ impl Publish {
         }
         let mut batch = Batch::new(env.out, changed.len());
         for listed in &changed {
-            let options = PublishOptions {
+            let options = PublishRequest {
                 path: listed.source_path().to_owned(),
                 name: Some(listed.publication.name.clone()),
                 allow_weak: self.allow_weak,
                 again: true,
-                ..PublishOptions::default()
+                ..PublishRequest::default()
             };
             let published = async {
                 let events = start(env, client, options, warned).await?;
@@ -244,7 +230,7 @@ impl Publish {
         let (name, tags) = (self.name.clone(), self.tags.clone());
         let events = match open(path).await? {
             Source::InPlace(path, file) => {
-                let options = PublishOptions {
+                let options = PublishRequest {
                     path,
                     name,
                     tags,
@@ -263,7 +249,7 @@ impl Publish {
                     listed,
                     later,
                     moved,
-                    ..PublishOptions::default()
+                    ..PublishRequest::default()
                 };
                 start(env, client, options, warned).await?
             }
@@ -279,7 +265,7 @@ impl Publish {
             Source::Stream(input) => {
                 let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
                 let name = name.or(own_name.map(|name| name.to_string_lossy().into_owned()));
-                let options = PublishOptions {
+                let options = PublishRequest {
                     name,
                     tags,
                     allow_weak,
@@ -288,9 +274,9 @@ impl Publish {
                     no_copies,
                     no_dates,
                     later,
-                    ..PublishOptions::default()
+                    ..PublishRequest::default()
                 };
-                client.publish_input(&options, input).await?
+                client.publish_bytes(&options, input).await?
             }
         };
         let publication = show(env, events, warned).await?;
@@ -298,7 +284,7 @@ impl Publish {
             if self.follow { client.get("/v1/publications").await? } else { Vec::new() };
         let link = publication.link.clone();
         match listed.into_iter().find(|it| it.publication.link == link) {
-            Some(listed) => env.out.data(&ListedPublication { publication, ..listed }, ListedPublication::write_link),
+            Some(listed) => env.out.data(&ListedPublication { publication, ..listed }, |it| it.share_link.clone()),
             None => print(env, &publication),
         }
         Ok(link)
@@ -309,37 +295,27 @@ impl Publish {
 async fn start(
     env: &Env,
     client: &Client,
-    mut options: PublishOptions,
+    mut options: PublishRequest,
     warned: &mut BTreeSet<String>,
 ) -> Result<Lines<PublishEvent>, Problem> {
     if options.clean {
         traces::warn_of_lost_time(env, client, &options).await?;
     }
     options.clean = options.clean || ask_about_traces(env, client, &options, warned).await?;
-    let route = if options.clean || options.no_dates { "/v1/publish/discreetly" } else { "/v1/publish" };
-    client.lines(route, &options).await
+    client.lines("/v1/publish", &options).await
 }
 
 /// Returns whether an earlier choice may have sent a new version to a batch.
 async fn has_any_for_later(client: &Client) -> bool {
-    client.get::<CommandStatus>("/v1/status").await.is_ok_and(|status| status.next_batch.is_some())
+    client.get::<Status>("/v1/status").await.is_ok_and(|status| status.next_batch.is_some())
 }
 
 /// Refuses an unlisted publication that the node would list, or that friends would ask leaders for.
 async fn check_unlisted(client: &Client) -> Result<(), Problem> {
-    match ask_for_option(client, "/v1/catalogue/whole", "--unlisted").await? {
+    match client.get("/v1/catalogue/whole").await? {
         true => Ok(()),
         false => Err(explain_partial_catalogue().into()),
     }
-}
-
-/// Calls a route that came with an option. A node without that route would ignore the option.
-async fn ask_for_option<T: DeserializeOwned>(client: &Client, route: &str, option: &str) -> Result<T, Problem> {
-    client.get(route).await.map_err(|problem| match problem.code {
-        Code::NotFound => Problem::failed(format!("the running node is too old for {option}"))
-            .hint("restart it: neblo stop, then neblo up"),
-        _ => problem,
-    })
 }
 
 fn print(env: &Env, publication: &Publication) {

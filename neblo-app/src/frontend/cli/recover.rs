@@ -15,7 +15,7 @@ use super::{
     up::{ReachArgs, save_meeting},
 };
 use crate::{
-    config::{Overrides, Settings},
+    config::{Config, Overrides},
     formats::codes::{
         Scheme,
         circle::{Pasted, parse_recovery},
@@ -68,7 +68,7 @@ impl Recover {
             stop_newcomer(env, &data_dir, &network).await?;
         }
         // Reports errors in the settings before anything is written.
-        let before = Settings::load(&data_dir, Overrides::default())?;
+        let before = Config::load(&data_dir, Overrides::default())?;
         let meets = self.reach.meet_through_ipfs || before.ipfs.meet.unwrap_or(text.meets());
         let has_way = meets || !text.addresses().is_empty();
         claim(&data_dir, &network)?;
@@ -82,7 +82,7 @@ impl Recover {
         env.out.say(format_args!("this computer is the founder of {network} now"));
         env.out.say("note: the old computer stays a founder too; if it was stolen, found a new circle");
         let client = Client::new(&data_dir);
-        let status: api::CommandStatus = client.get("/v1/status").await?;
+        let status: api::Status = client.get("/v1/status").await?;
         if !has_way && status.circle.as_ref().is_some_and(|circle| circle.is_recovering) {
             env.out.say(explain_wait(&status));
             return Ok(());

@@ -35,7 +35,7 @@ impl Remove {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         let client = env.client()?;
         if self.code.is_empty() {
-            let status: api::CommandStatus = client.get("/v1/status").await?;
+            let status: api::Status = client.get("/v1/status").await?;
             // A node that has no list of members yet cannot tell who is here.
             let counts_present = status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > 1);
             let codes: Vec<ListedCode> = client.get("/v1/codes").await?;
@@ -60,7 +60,7 @@ impl Remove {
                 computers => format!("took back code {}, and removed {}", code.number, count_computers(computers)),
             });
         }
-        let status: api::CommandStatus = client.get("/v1/status").await?;
+        let status: api::Status = client.get("/v1/status").await?;
         if status.keepers > 0 && removed.iter().any(|code| code.computers > 0) {
             env.out.say(
                 "note: keepers serve their files until their computers hear of this, or for up to 30 days; `neblo keep --refuse` ends that at once",
@@ -71,7 +71,7 @@ impl Remove {
 }
 
 pub(super) async fn note_if_alone(env: &Env, client: &Client) -> Result<(), Problem> {
-    let status: api::CommandStatus = client.get("/v1/status").await?;
+    let status: api::Status = client.get("/v1/status").await?;
     if status.circle.is_some_and(|circle| circle.people_here < 2) {
         env.out.say("note: your friends learn of it once one of them meets this computer");
     }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::{Env, input::read_input};
 use crate::{
     formats::{codes::link::to_short, metadata::extension_of, query, units::human},
-    frontend::api::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions, cut_off},
+    frontend::api::{CommandSearchEvent, SearchEvent, SearchHit, SearchRequest, cut_off},
     problem::{Code, Problem},
     storage::index::Order,
 };
@@ -92,7 +92,7 @@ impl Search {
         let timeout = Duration::from_secs_f64(self.timeout);
         let is_everything = query.trim() == EVERYTHING;
         let numbered = !self.links && !env.out.json() && std::io::stdout().is_terminal();
-        let request = SearchOptions {
+        let request = SearchRequest {
             query,
             limit: usize::from(self.limit),
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),

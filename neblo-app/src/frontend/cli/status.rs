@@ -51,7 +51,7 @@ pub(super) struct Status {
 #[derive(Serialize)]
 struct Report<'a> {
     #[serde(flatten)]
-    status: &'a api::CommandStatus,
+    status: &'a api::Status,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_crash: Option<Crash>,
 }
@@ -64,7 +64,7 @@ impl Status {
         let told = loop {
             // Another node may start during the wait, so the client is chosen each time.
             let status = match env.client() {
-                Ok(client) => client.get::<api::CommandStatus>("/v1/status").await,
+                Ok(client) => client.get::<api::Status>("/v1/status").await,
                 Err(problem) => Err(problem),
             };
             match (&status, deadline) {
@@ -108,7 +108,7 @@ fn describe_relay_limit(limit: Option<RelayLimit>) -> String {
 }
 
 /// Describes the node to its user: who is here, how private it is, and what to do.
-fn describe(status: &api::CommandStatus) -> String {
+fn describe(status: &api::Status) -> String {
     let state = if status.ready {
         format!("READY: {}", describe_circle(status))
     } else {
@@ -162,13 +162,13 @@ fn describe_disk_trouble(trouble: &str) -> String {
     format!("\ntrouble     {trouble}")
 }
 
-fn describe_decoder(status: &api::CommandStatus) -> String {
+fn describe_decoder(status: &api::Status) -> String {
     let Some(fault) = &status.decoder_fault else { return String::new() };
     let next = format!("if the node runs as a service: neblo service install --network {}", status.network);
     format!("\nphotos      no thumbnails, because {fault};\n{:12}{next}", "")
 }
 
-fn count_shared(status: &api::CommandStatus) -> String {
+fn count_shared(status: &api::Status) -> String {
     let count = |number, one, many| (number > 0).then(|| format!("{number} {}", if number == 1 { one } else { many }));
     match (
         count(status.publications, "file or folder", "files and folders"),
@@ -179,14 +179,14 @@ fn count_shared(status: &api::CommandStatus) -> String {
     }
 }
 
-fn describe_openness(status: &api::CommandStatus) -> String {
+fn describe_openness(status: &api::Status) -> String {
     if !status.is_open {
         return String::new();
     }
     circle_notices::OPEN_NETWORK.lines().map(|line| format!("\n{:12}{}", "", line.trim_start())).collect()
 }
 
-fn describe_waits(status: &api::CommandStatus) -> String {
+fn describe_waits(status: &api::Status) -> String {
     let waits = status.waits.iter().cloned().chain(api::describe_unconfirmed(&status.unconfirmed));
     let mut text: String = waits.map(|wait| format!("\nwaiting     {wait}")).collect();
     let doubts = status.doubts.iter().cloned().chain(status.unknown_copies.as_ref().map(describe_unknown_copies));
@@ -202,12 +202,12 @@ fn describe_unknown_copies(api::UnknownCopies { dir, names }: &api::UnknownCopie
 }
 
 /// Returns the words for one member and for several. Only a circle can tell people apart.
-fn name_members(status: &api::CommandStatus) -> (&'static str, &'static str) {
+fn name_members(status: &api::Status) -> (&'static str, &'static str) {
     if status.circle.is_some() { ("person", "people") } else { ("node", "nodes") }
 }
 
 /// Says who can tell what the node's user shares, and what would help.
-fn describe_privacy(status: &api::CommandStatus) -> Option<String> {
+fn describe_privacy(status: &api::Status) -> Option<String> {
     let (member, members) = name_members(status);
     let first_relay =
         format!("one of {} {members} is your first relay, and can tell what you share", status.anonymity_set);
@@ -235,7 +235,7 @@ fn describe_batch(next: u64) -> String {
 }
 
 /// Says what the leader or the keepers learn.
-fn describe_observer(observer: &Observer, status: &api::CommandStatus) -> String {
+fn describe_observer(observer: &Observer, status: &api::Status) -> String {
     let (member, _) = name_members(status);
     let both = format!("is a keeper too: one {member} reads all kept files, and sees every request and who is online");
     let (name, learns) = match observer.role {
@@ -255,19 +255,19 @@ fn describe_observer(observer: &Observer, status: &api::CommandStatus) -> String
 }
 
 /// Reminds users of their yes to a small circle.
-fn describe_trust(status: &api::CommandStatus) -> String {
+fn describe_trust(status: &api::Status) -> String {
     let what = match (status.allows_weak, status.saved_consents) {
         (Some(true), _) => "you also share while fewer than 4 are here".to_owned(),
         (_, 0) => return String::new(),
         (_, count) => format!("--allow-weak still holds for {count} of your files, downloads, ports and posts"),
     };
     format!(
-        "\ntrust       {what}; to take that back, see Settings\n            in `neblo open`, or set paths.allow_weak = false in \
+        "\ntrust       {what}; to take that back, see Config\n            in `neblo open`, or set paths.allow_weak = false in \
          neblo.toml and restart"
     )
 }
 
-fn describe_details(status: &api::CommandStatus) -> String {
+fn describe_details(status: &api::Status) -> String {
     let state = match &status.ring {
         _ if status.ready => "READY".to_owned(),
         Some(_) => format!("NOT READY: {}", explain_wait(status)),
@@ -386,7 +386,7 @@ pub(super) fn describe_outdated(peer: &str) -> String {
 }
 
 /// Describes how others reach the node. With `advises`, it also says what the user can do.
-fn describe_reachability(status: &api::CommandStatus, advises: bool) -> String {
+fn describe_reachability(status: &api::Status, advises: bool) -> String {
     let (reach, addresses) = (&status.reachability, &status.listen_addrs);
     let to_do = reach.to_do.clone().filter(|_| advises);
     let how = match reach.state {
@@ -438,7 +438,7 @@ mod tests {
         let describe = |addresses: &[&str]| {
             let listen_addrs = addresses.iter().map(|address| (*address).to_owned()).collect();
             describe_reachability(
-                &api::CommandStatus { reachability: reach.clone(), listen_addrs, ..Default::default() },
+                &api::Status { reachability: reach.clone(), listen_addrs, ..Default::default() },
                 true,
             )
         };

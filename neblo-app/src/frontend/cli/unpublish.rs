@@ -24,8 +24,7 @@ use crate::{
         units::describe_day,
     },
     frontend::api::{
-        KeptCause, ListedPublication, PlannedOrders, Publication, StillKept, UnpublishOptions, UnpublishResult,
-        Unpublished,
+        KeptCause, ListedPublication, PlannedOrders, Publication, StillKept, UnpublishRequest, Unpublished,
     },
     problem::{Code, Problem},
 };
@@ -116,16 +115,16 @@ async fn withdraw(
         .await?;
     let (mut unpublished, mut still_kept) = (Vec::new(), Vec::new());
     for target in targets {
-        let result: UnpublishResult = client.post("/v1/unpublish", &UnpublishOptions { target, later }).await?;
-        unpublished.extend(result.unpublished.unpublished);
+        let result: Unpublished = client.post("/v1/unpublish", &UnpublishRequest { target, later }).await?;
+        unpublished.extend(result.unpublished);
         still_kept.extend(result.still_kept);
     }
     if let Some(published) = published {
         published.retain(|it| unpublished.iter().all(|gone| gone.link != it.link));
     }
-    env.out.data(&UnpublishResult { unpublished: Unpublished { unpublished }, still_kept }, |result| {
+    env.out.data(&Unpublished { unpublished, still_kept }, |result| {
         let by_whom = if result.still_kept.is_empty() { "" } else { " by this computer" };
-        let names = result.unpublished.unpublished.iter().map(|it| format!("no longer offered{by_whom}: {}", it.name));
+        let names = result.unpublished.iter().map(|it| format!("no longer offered{by_whom}: {}", it.name));
         names.chain(result.still_kept.iter().map(describe_kept)).collect::<Vec<_>>().join("\n")
     });
     Ok(())
@@ -161,7 +160,7 @@ async fn find_followed(env: &Env, link: &FollowLink) -> Result<String, Problem> 
 /// changed and published again.
 fn find(all: &[Publication], text: &str) -> Result<Vec<String>, Problem> {
     let path = absolute(Path::new(text)).unwrap_or_default();
-    // Version 0.1 saved paths with `..`.
+    // A path that release 0.1 has stored may have `..`.
     let is_there = |it: &Publication| absolute(Path::new(&it.path)).is_ok_and(|it| Path::new(&it) == Path::new(&path));
     let at_path: Vec<_> = all.iter().filter(|it| is_there(it)).map(|it| it.link.clone()).collect();
     if !at_path.is_empty() {

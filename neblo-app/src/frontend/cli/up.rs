@@ -13,7 +13,7 @@ use super::{
     running::run_node,
 };
 use crate::{
-    config::{CONFIG_FILE, Overrides, Policy, Settings, check_interface, settings},
+    config::{CONFIG_FILE, Config, Overrides, Policy, check_interface, settings},
     formats::codes::address::{self, bootstrap_peer, check_announce, check_listen},
     problem::Problem,
 };
@@ -36,7 +36,7 @@ Examples:
   neblo up --announce /ip4/192.0.2.7/tcp/4001 --listen /ip4/0.0.0.0/tcp/4001
   neblo up --data-dir /tmp/second --network test --subgroup-size 8
 
-Settings in <data dir>/neblo.toml, all optional, here with their defaults:
+Config in <data dir>/neblo.toml, all optional, here with their defaults:
   network = \"neblo\"
   secret = \"...\"                 # of a closed network; `neblo new` and
                                  # `neblo join` write it
@@ -54,7 +54,7 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   [paths]
   policy = \"hardened\"            # or \"paper\", which hides less
   p = 0.7                        # chance that a relay adds another, 0 to 0.95;
-                                 # only for \"paper\", and nodes of release 0.1
+                                 # only for \"paper\"
   ttl = 10                       # longest path, only for \"paper\"
   timer = 300                    # seconds between checks, only for \"paper\"
   second_path = false            # also publish over a second path; two first
@@ -231,7 +231,7 @@ impl Up {
             path_policy: self.path_policy,
             ..reach
         };
-        let mut config = Settings::load(&data_dir, over.clone())?;
+        let mut config = Config::load(&data_dir, over.clone())?;
         config.ipfs.meet = meets.then_some(true).or(config.ipfs.meet);
         config.interface = self.reach.interface.clone().or(config.interface);
         config.hide_home |= self.reach.hide_home;

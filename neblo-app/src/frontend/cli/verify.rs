@@ -17,7 +17,7 @@ use crate::{
         names::{is_hidden, windows::adapt_paths},
     },
     frontend::{
-        api::{ExtendedVerified, FileDifference, FileState, Verified},
+        api::{FileDifference, FileState, Verified},
         progress_bar::create_bar,
     },
     problem::{Code, Problem, quote},
@@ -71,8 +71,8 @@ impl Verify {
         let (matches, lacks_hidden) = (difference.is_none(), difference.as_ref().is_some_and(|it| it.lacks_hidden));
         let (reason, differences, more) =
             difference.map_or((None, Vec::new(), 0), |it| (Some(it.reason), it.files, it.more));
-        let verified = Verified { path: self.path.display().to_string(), matches, reason };
-        env.out.data(&ExtendedVerified { verified, differences, more }, describe);
+        let verified = Verified { path: self.path.display().to_string(), matches, reason, differences, more };
+        env.out.data(&verified, describe);
         if matches {
             return Ok(());
         }
@@ -82,8 +82,8 @@ impl Verify {
 }
 
 /// Describes the result. Many files take a line each.
-fn describe(found: &ExtendedVerified) -> String {
-    let ExtendedVerified { verified: Verified { path, reason, .. }, differences, more } = found;
+fn describe(found: &Verified) -> String {
+    let Verified { path, reason, differences, more, .. } = found;
     match reason {
         None => format!("{path} matches the link"),
         Some(reason) if differences.len() <= NAMED => format!("{path} differs: {reason}"),
@@ -198,7 +198,7 @@ fn is_visible(path: &str) -> bool {
     !path.split('/').any(is_hidden)
 }
 
-/// The manifests to accept for a folder. Nodes of version 0.1 leave out empty folders, and file managers add hidden files.
+/// The manifests to accept for a folder. Links that users hold from release 0.1 leave out empty folders, and file managers add hidden files.
 /// They come one at a time, because those of a large folder take much memory.
 fn list_acceptable(found: &Manifest) -> impl Iterator<Item = Manifest> {
     let select = move |(has_hidden, has_folders): (bool, bool)| {
@@ -325,8 +325,13 @@ mod tests {
         };
         let text = |number| {
             let found = list_differences(&entries(number, 1), &entries(number, 2)).unwrap();
-            let verified = Verified { path: "photos".into(), matches: false, reason: Some(found.reason) };
-            describe(&ExtendedVerified { verified, differences: found.files, more: found.more })
+            describe(&Verified {
+                path: "photos".into(),
+                matches: false,
+                reason: Some(found.reason),
+                differences: found.files,
+                more: found.more,
+            })
         };
         assert_eq!(text(2), "photos differs: 0000 was changed, 0001 was changed");
         let many = text(LISTED + 7);

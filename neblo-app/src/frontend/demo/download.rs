@@ -89,8 +89,8 @@ pub(super) async fn download(
     let request = GetRequest {
         target: hit.link.clone(),
         output: target.to_string_lossy().into_owned(),
-        overwrite: false,
         allow_weak: true,
+        ..GetRequest::default()
     };
     service.limit_downloads(Some((hit.size / SLOWED_TO).max(1)));
     let (sender, events) = mpsc::channel(64);

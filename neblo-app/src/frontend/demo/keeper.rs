@@ -71,7 +71,7 @@ pub(super) async fn outlive_publisher(
     // The first download makes room.
     tokio::fs::remove_file(&target).await.map_err(|error| Problem::failed(error.to_string()))?;
     let output = target.to_string_lossy().into_owned();
-    let request = GetRequest { target: hit.link.clone(), output, overwrite: false, allow_weak: true };
+    let request = GetRequest { target: hit.link.clone(), output, allow_weak: true, ..GetRequest::default() };
     let (sender, mut events) = mpsc::channel(64);
     let service = fleet.node(requester)?.service().clone();
     crate::tasks::spawn(async move { while events.recv().await.is_some() {} });

@@ -13,7 +13,7 @@ use clap::ValueEnum;
 
 use crate::{frontend::output::Output, problem::Problem};
 
-pub use report::{PathShown, Step};
+pub(crate) use report::{PathShown, Step};
 #[cfg(feature = "commands")]
 pub(super) use {
     fleet::{choose_listen_address, create_folder},
@@ -22,7 +22,7 @@ pub(super) use {
 
 /// Options of the demo.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Number of nodes.
     pub nodes: usize,
     /// The file to publish.
@@ -33,7 +33,7 @@ pub struct Options {
 
 /// Transport between the nodes of the demo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Transport {
+pub(crate) enum Transport {
     /// TCP, Noise and Yamux
     Tcp,
     /// QUIC
@@ -43,6 +43,6 @@ pub enum Transport {
 }
 
 /// Runs the demo. It succeeds only if every step worked.
-pub async fn run(options: Options, out: Output) -> Result<(), Problem> {
+pub(crate) async fn run(options: Options, out: Output) -> Result<(), Problem> {
     run::run(options, out).await
 }

@@ -16,7 +16,7 @@ pub(super) fn print(out: Output, bar: &ProgressBar, step: &Step) {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 #[allow(missing_docs, reason = "some fields explain themselves")]
-pub enum Step {
+pub(crate) enum Step {
     /// The nodes listen.
     Started {
         /// Number of nodes.
@@ -99,7 +99,7 @@ pub enum Step {
 
 /// A path, by node numbers. Only a process that runs all nodes can know it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct PathShown {
+pub(crate) struct PathShown {
     /// The node that downloads.
     pub requester: usize,
     /// Relays in the requester's subgroup, in no order. A relay that the path crosses twice appears twice.
@@ -112,12 +112,12 @@ pub struct PathShown {
 
 impl PathShown {
     /// All relays.
-    pub fn relays(&self) -> impl Iterator<Item = usize> + '_ {
+    pub(crate) fn relays(&self) -> impl Iterator<Item = usize> + '_ {
         self.requester_relays.iter().chain(&self.publisher_relays).copied()
     }
 
     /// Number of connections from end to end.
-    pub fn hops(&self) -> usize {
+    pub(crate) fn hops(&self) -> usize {
         self.relays().count().saturating_add(1)
     }
 
@@ -147,7 +147,7 @@ fn seconds(milliseconds: u64) -> String {
 
 impl Step {
     /// Text of the step for users.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         match self {
             Self::Started { nodes, subgroup_size } => format!(
                 "started    {nodes} nodes that share nothing but loopback sockets, subgroups of at most {subgroup_size}"

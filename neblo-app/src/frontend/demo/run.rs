@@ -110,9 +110,9 @@ async fn publish(fleet: &Fleet, pair: Pair, file: &Path) -> Result<Publication, 
     let path = std::path::absolute(file).map_err(|error| Problem::failed(format!("{}: {error}", file.display())))?;
     let request = PublishRequest {
         path: path.to_string_lossy().into_owned(),
-        name: None,
         tags: vec![("from".into(), "demo".into())],
         allow_weak: true,
+        ..PublishRequest::default()
     };
     let service = fleet.node(pair.publisher)?.service().clone();
     let (sender, mut events) = mpsc::channel(64);
@@ -170,7 +170,13 @@ struct Answer {
 }
 
 async fn ask(fleet: &Fleet, pair: Pair, publication: &Publication, query: &str) -> Result<Answer, Problem> {
-    let request = SearchRequest { query: query.to_owned(), limit: 50, timeout_ms: 3_000, allow_weak: true };
+    let request = SearchRequest {
+        query: query.to_owned(),
+        limit: 50,
+        timeout_ms: 3_000,
+        allow_weak: true,
+        ..SearchRequest::default()
+    };
     let service = fleet.node(pair.requester)?.service().clone();
     let (sender, mut events) = mpsc::channel(64);
     let asked_at = Instant::now();

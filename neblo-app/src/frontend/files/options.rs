@@ -9,7 +9,7 @@ use neblo_host::{Builder, JoinCode};
 
 use super::{Files, hints};
 use crate::{
-    config::{Overrides, Settings},
+    config::{Config, Overrides},
     formats::{
         codes::{address, invitation::InvitationError},
         network::shorten_title,
@@ -115,7 +115,7 @@ impl Options {
     /// Founds the circle, unless the folder has it already. Returns the settings that resume it.
     pub(super) fn save_circle(self) -> Result<Self, Problem> {
         let network = shorten_title(&self.network);
-        let before = Settings::load(&self.data, Overrides::default())?;
+        let before = Config::load(&self.data, Overrides::default())?;
         if before.network != network || before.secret.is_none() {
             found_circle(&self.data, &self.network).map_err(hints::word)?;
         }
@@ -151,7 +151,7 @@ impl Options {
             listen: parse_all(&self.listen)?,
             ..Overrides::default()
         };
-        let config = Settings::load(&data, over)?;
+        let config = Config::load(&data, over)?;
         let data = DataDir::open_with_clock(&data, clock)?;
         let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
         // Calls say what is missing until the node has joined.

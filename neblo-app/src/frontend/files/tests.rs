@@ -118,7 +118,6 @@ fn programs_found_join_and_resume_a_circle() {
             code
         };
         let code = code.await;
-        assert!(code.parse::<crate::formats::codes::invitation::Invitation>().is_err(), "it would lose its pass");
         // The tasks of the first node end a moment later.
         net.wait_until(async || DataDir::open(&ann).is_ok()).await;
         let another = local(Options::new(&ann, "another")).found().await;

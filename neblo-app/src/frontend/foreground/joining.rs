@@ -8,7 +8,7 @@ use neblo_host::Joined;
 use tokio::task::JoinHandle;
 
 use crate::{
-    config::Settings,
+    config::Config,
     frontend::output::Output,
     node::{
         DataDir, Net, Node,
@@ -45,7 +45,7 @@ impl Node {
 /// Joins the ring on behalf of a node.
 #[derive(Debug)]
 pub(crate) struct Joiner {
-    pub(crate) config: Settings,
+    pub(crate) config: Config,
     pub(crate) net: Arc<Net>,
     pub(crate) data: Arc<DataDir>,
     pub(crate) out: Output,

@@ -8,7 +8,7 @@ use neblo_behaviour::protocol::client::AnonymitySet;
 use super::circle_notices::list_warnings;
 use crate::{
     frontend::{
-        api::{CommandStatus, Computers, Reached},
+        api::{Computers, Reached, Status},
         output::Output,
     },
     node::{
@@ -99,7 +99,7 @@ pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<
 }
 
 /// Returns the seconds after which the user learns why the node is not ready.
-fn choose_delay(was_ready: bool, status: &CommandStatus) -> Option<u64> {
+fn choose_delay(was_ready: bool, status: &Status) -> Option<u64> {
     if was_ready {
         return Some(REPORT_LOSS_AFTER);
     }
@@ -110,7 +110,7 @@ fn choose_delay(was_ready: bool, status: &CommandStatus) -> Option<u64> {
 }
 
 /// Describes to users among how many others they are.
-pub(crate) fn describe_circle(status: &CommandStatus) -> String {
+pub(crate) fn describe_circle(status: &Status) -> String {
     match (&status.computers, &status.circle) {
         (Some(computers), _) => computers.to_string(),
         (None, Some(circle)) if circle.people_here > 1 => format!("{} people are here", circle.people_here),
@@ -119,22 +119,22 @@ pub(crate) fn describe_circle(status: &CommandStatus) -> String {
 }
 
 /// Nodes that must be here before this one shares anything.
-fn needed_nodes(status: &CommandStatus) -> usize {
+fn needed_nodes(status: &Status) -> usize {
     if status.allows_weak == Some(true) { 2 } else { AnonymitySet::LEAST }
 }
 
 /// Nodes on the ring that this one can see, itself included.
-fn count_nodes(status: &CommandStatus) -> Option<usize> {
+fn count_nodes(status: &Status) -> Option<usize> {
     status.ring.as_ref().map(|ring| ring.successors.saturating_add(1))
 }
 
 /// Whether this node is connected to others that are not on its ring of `nodes` yet.
-fn knows_more(nodes: usize, status: &CommandStatus) -> bool {
+fn knows_more(nodes: usize, status: &Status) -> bool {
     status.connections >= nodes
 }
 
 /// Explains why a node is not ready.
-pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
+pub(crate) fn explain_wait(status: &Status) -> Problem {
     if let (Some(trouble), Some(next)) = (&status.trouble, &status.next_step) {
         return Problem::new(Code::Unreachable, trouble).hint(next);
     }
@@ -174,7 +174,7 @@ pub(crate) fn explain_wait(status: &CommandStatus) -> Problem {
     Problem::new(Code::Unreachable, message).hint(next)
 }
 
-fn describe_trouble(status: &CommandStatus) -> String {
+fn describe_trouble(status: &Status) -> String {
     status.trouble.as_ref().map(|trouble| format!(": {trouble}")).unwrap_or_default()
 }
 
@@ -186,15 +186,15 @@ mod tests {
     #[test]
     fn each_reason_to_wait_has_its_own_next_step() {
         let (trouble, next_step) = (Some("no network".to_owned()), Some("plug it in".to_owned()));
-        let cut_off = CommandStatus { ring: Some(Ring::default()), trouble, next_step, ..CommandStatus::default() };
+        let cut_off = Status { ring: Some(Ring::default()), trouble, next_step, ..Status::default() };
         assert_eq!(explain_wait(&cut_off).to_string(), "no network\n  next: plug it in");
-        let explain = |ring| explain_wait(&CommandStatus { ring, ..CommandStatus::default() }).to_string();
+        let explain = |ring| explain_wait(&Status { ring, ..Status::default() }).to_string();
         let with_successors = |successors| explain(Some(Ring { successors, ..Ring::default() }));
         assert!(explain(None).contains("check that a friend's node is running"));
         assert!(with_successors(0).contains("neblo invite"));
         assert!(with_successors(2).contains("--allow-weak"));
         assert!(with_successors(3).contains("neblo paths"));
-        let joining = CommandStatus { ring: Some(Ring::default()), connections: 5, ..CommandStatus::default() };
+        let joining = Status { ring: Some(Ring::default()), connections: 5, ..Status::default() };
         assert!(explain_wait(&joining).to_string().contains("up to a minute"));
         let mut unreachable = joining;
         unreachable.reachability.state = Reached::Unreachable;

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{circle_notices::OPEN_NETWORK, clock::start_clock, readiness::report_readiness};
 use crate::{
-    config::{CONFIG_FILE, Config, MIN_CONNECTIONS, Settings},
+    config::{CONFIG_FILE, Config, MIN_CONNECTIONS},
     frontend::{
         api::{self, Listening},
         output::Output,
@@ -33,15 +33,10 @@ const PAGE_FILE: &str = "page.json";
 /// Time for answers that are on their way when the node has left. A node without peers leaves faster than it answers `neblo stop`.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 
-/// Runs a node until it is asked to stop.
-pub async fn run(data_dir: &Path, config: Config, out: Output) -> Result<(), Problem> {
-    run_with_metrics(data_dir, Settings::from_released(config, data_dir), out, None, Router::new()).await
-}
-
-/// The same, with metrics at a port of loopback, and with further calls for its page.
-pub(crate) async fn run_with_metrics(
+/// Runs a node until it is asked to stop. It serves metrics at a port of loopback, and adds `page_calls` to its page.
+pub(crate) async fn run(
     data_dir: &Path,
-    mut config: Settings,
+    mut config: Config,
     out: Output,
     metrics_port: Option<u16>,
     page_calls: Router,
@@ -54,7 +49,7 @@ pub(crate) async fn run_with_metrics(
     let metrics = OptionFuture::from(metrics_port.map(api::metrics::bind)).await.transpose()?;
     let (network, is_closed) = (config.network.clone(), config.secret.is_some());
     let mut node = tokio::select! {
-        node = Node::start_with(data, config) => node?,
+        node = Node::start(data, config) => node?,
         () = signals.wait_for_signal() => return Err(Problem::new(Code::Interrupted, "interrupted")),
     };
     if node.data().detect_copy() {
@@ -145,7 +140,7 @@ async fn tell_page(page: &Page, out: Output) {
 }
 
 /// Keeps fewer connections if the system allows too few open files.
-fn limit_connections(config: &mut Settings, out: Output) {
+fn limit_connections(config: &mut Config, out: Output) {
     let allowed = descriptors::raise_limit();
     let connections = choose_connections(config.limits.connections, allowed);
     if connections < config.limits.connections {

@@ -44,7 +44,7 @@ use self::{
 };
 use super::{datadir::DataDir, diagnosis, failure, net::Net};
 use crate::{
-    config::Settings,
+    config::Config,
     formats::codes::link::{Inside, LinkError, Target, Wanted},
     model,
     problem::{Code, NextStep, NodeProblem},
@@ -56,7 +56,7 @@ use crate::{
 pub(crate) struct Context {
     pub(super) net: Arc<Net>,
     pub(super) data: Arc<DataDir>,
-    config: Settings,
+    config: Config,
     /// The members, readiness and sleeps of the node. A task that waits for them takes a clone.
     pub(super) watcher: Watcher,
     pub(super) disks: Disks,
@@ -77,7 +77,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(super) async fn new(net: Arc<Net>, data: Arc<DataDir>, config: Settings) -> Result<Self, NodeProblem> {
+    pub(super) async fn new(net: Arc<Net>, data: Arc<DataDir>, config: Config) -> Result<Self, NodeProblem> {
         let watcher = net.host().handle().watch().await.map_err(|failure| failure::explain("start", &failure))?;
         let disks = Disks::start(data.path(), data.clock())
             .map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
@@ -132,7 +132,7 @@ impl Context {
         self.net.host().handle()
     }
 
-    pub(super) fn config(&self) -> &Settings {
+    pub(super) fn config(&self) -> &Config {
         &self.config
     }
 

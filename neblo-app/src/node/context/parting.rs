@@ -17,7 +17,7 @@ use crate::{
     streams::parting::{Behaviour, MAX_REQUESTS},
 };
 
-/// Pauses between tries that nobody takes. All members may be off, or of an earlier release.
+/// Pauses between tries that nobody takes. All members may be off.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(500), longest: Duration::from_secs(300) };
 /// Members that one try asks.
 const MAX_RECIPIENTS: usize = 3;

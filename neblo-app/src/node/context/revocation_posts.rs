@@ -369,24 +369,8 @@ impl Context {
         }
     }
 
-    /// Posts a revocation if this keeper is the only holder, and returns whether it has taken the post. It reads that before its batch.
-    ///
-    /// A keeper of release 0.2.3 gets a revocation in no other way.
-    async fn post_to(&self, keeper: PeerId, row: &[u8], queued: &mut Queued) -> bool {
-        let is_only_holder = async || self.handle().details().await.is_ok_and(|it| it.holders == [keeper.to_bytes()]);
-        if queued.is_held || !is_only_holder().await {
-            return false;
-        }
-        queued.is_held = self
-            .post_revocation(row, queued, Post::WithBatch)
-            .await
-            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot post a revocation for its batch"))
-            .is_ok();
-        queued.is_held && is_only_holder().await
-    }
-
     /// Gives a revocation to those keepers with a hidden copy that are here.
-    async fn tell_keepers(self: &Arc<Self>, digits: String, mut queued: Queued) {
+    async fn tell_keepers(self: &Arc<Self>, digits: String, queued: Queued) {
         if self.is_among_few() && !queued.allow_weak {
             return;
         }
@@ -402,7 +386,7 @@ impl Context {
                             |error| tracing::debug!(target: "neblo", %error, "cannot tell a keeper of a revocation"),
                         )
                         .is_ok();
-                    if is_told || self.post_to(keeper, &row, &mut queued).await {
+                    if is_told {
                         told.insert(keeper.to_base58());
                     }
                 }
@@ -411,7 +395,6 @@ impl Context {
         }
         let record = move |now: &mut Queued| {
             now.untold.retain(|keeper| !told.contains(keeper));
-            now.is_held |= queued.is_held;
             (now.was_tried, now.failure) = (true, failure);
         };
         self.update_queued(digits, queued.is_public, record).await;

@@ -103,7 +103,7 @@ mod tests {
             let new = NewDownload {
                 size: link.len,
                 target: Target::Link(link),
-                destination: file.destination().to_owned(),
+                destination: dir.path().join("a"),
                 part: file.part_path().to_owned(),
                 overwrite: false,
                 hidden: false,

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     formats::codes::{follow::FollowLink, link::LinkError},
-    model::{GetEvent, GetOptions},
+    model::{GetEvent, GetRequest},
     node::downloads::Downloads,
     problem::NodeProblem,
     storage::store::{Download, DownloadId, DownloadState, Follow, Store},
@@ -71,7 +71,7 @@ impl Followers {
 
 impl Downloads {
     /// Follows a link, and sends the events of each version until the reader disconnects. With `waits`, the node goes on without it.
-    pub(crate) async fn follow(&self, options: GetOptions, events: mpsc::Sender<GetEvent>) -> Result<(), NodeProblem> {
+    pub(crate) async fn follow(&self, options: GetRequest, events: mpsc::Sender<GetEvent>) -> Result<(), NodeProblem> {
         let link: FollowLink = options.target.parse()?;
         if link.network != self.node.config().network {
             let foreign = LinkError::ForeignNetwork { link: link.network, here: self.node.config().network.clone() };
@@ -125,10 +125,10 @@ impl Downloads {
         &self,
         link: FollowLink,
         folder: PathBuf,
-        options: &GetOptions,
+        options: &GetRequest,
     ) -> Result<(u64, watch::Receiver<StatusUpdate>), NodeProblem> {
         let _one_at_a_time = self.active.destinations.lock(&folder).await;
-        let GetOptions { overwrite, hidden, allow_weak, umask, waits, timeout_ms, .. } = *options;
+        let GetRequest { overwrite, hidden, allow_weak, umask, waits, timeout_ms, .. } = *options;
         let find = move |store: &Store| {
             let text = link.to_string();
             let is_same =

@@ -21,7 +21,7 @@ use crate::{
         },
         names::windows::{adapt_name, describe_change, explain_renaming},
     },
-    model::{GetEvent, GetOptions},
+    model::{GetEvent, GetRequest},
     node::downloads::Downloads,
     problem::{Code, NextStep, NodeProblem},
     storage::{content::Root, store::Store},
@@ -33,7 +33,7 @@ const SLOW: Duration = Duration::from_secs(1);
 impl Downloads {
     /// Downloads content, or watches a running download of it. Behind a `neblo-follow:` link, it goes on with a version that comes
     /// meanwhile.
-    pub(crate) async fn get(&self, options: GetOptions, events: mpsc::Sender<GetEvent>) -> Result<(), NodeProblem> {
+    pub(crate) async fn get(&self, options: GetRequest, events: mpsc::Sender<GetEvent>) -> Result<(), NodeProblem> {
         let Some(link) = FollowLink::find(&options.target)? else {
             return self.get_wanted(self.node.parse_wanted(&options.target)?, &options, events).await;
         };
@@ -58,10 +58,10 @@ impl Downloads {
     async fn get_wanted(
         &self,
         wanted: Wanted,
-        options: &GetOptions,
+        options: &GetRequest,
         events: mpsc::Sender<GetEvent>,
     ) -> Result<(), NodeProblem> {
-        let GetOptions { overwrite, allow_weak, hidden, timeout_ms, waiting, stream, folder, umask, waits, .. } =
+        let GetRequest { overwrite, allow_weak, hidden, timeout_ms, waiting, stream, folder, umask, waits, .. } =
             *options;
         let timeout = timeout_ms.map_or(TIMEOUT, Duration::from_millis);
         let (link, inside, known_hits) = match wanted {

@@ -21,7 +21,7 @@ use crate::{
         follow::FollowLink,
         link::{Target, Wanted},
     },
-    model::{GetEvent, GetOptions, ListedWish, WishRequest},
+    model::{GetEvent, GetRequest, ListedWish, WishRequest},
     node::{downloads::Downloads, path_locks::PathLocks},
     problem::{Code, NextStep, NodeProblem},
     storage::store::DownloadState,
@@ -221,11 +221,11 @@ impl Downloads {
     }
 
     async fn start_requested_follow(&self, link: FollowLink, folder: &Path) -> Result<(), NodeProblem> {
-        let options = GetOptions {
+        let options = GetRequest {
             target: link.to_string(),
             output: folder.display().to_string(),
             waits: true,
-            ..GetOptions::default()
+            ..GetRequest::default()
         };
         let (sender, mut events) = mpsc::channel(1);
         // It goes on without a reader once it has a number.

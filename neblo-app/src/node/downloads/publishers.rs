@@ -356,10 +356,7 @@ impl Publishers {
             Failure::StreamRefused(Refusal::Full) => {
                 "its publisher, or a relay on the way, has no room for another stream".to_owned()
             }
-            // Publishers of release 0.2 refuse in the same way when they are busy.
-            Failure::StreamRefused(Refusal::Withdrawn) => {
-                "its publisher refuses: it has stopped sharing it, or is busy".to_owned()
-            }
+            Failure::StreamRefused(Refusal::Withdrawn) => "its publisher refuses: it has stopped sharing it".to_owned(),
             Failure::Gone => "its publisher does not answer: it is away, or has stopped sharing it".to_owned(),
             _ => format!("its publisher does not answer ({})", failure::describe(failure)),
         };

@@ -358,7 +358,7 @@ mod tests {
     use crate::{
         config::{Config, Limits},
         formats::{codes::link::Link, units::Cap},
-        model::{GetEvent, GetOptions},
+        model::{GetEvent, GetRequest},
         node::tests::{start_node, start_node_with},
     };
     use tokio::sync::mpsc;
@@ -372,12 +372,12 @@ mod tests {
                 Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a".into(), kind: Kind::File };
             let request = |name: &str| {
                 let output = dir.path().join(name).display().to_string();
-                GetOptions {
+                GetRequest {
                     target: link.to_string(),
                     output,
                     allow_weak: true,
                     waiting: true,
-                    ..GetOptions::default()
+                    ..GetRequest::default()
                 }
             };
             let wait_for_nodes = async || {
@@ -394,7 +394,7 @@ mod tests {
             wait_for_nodes().await;
             for stream in [false, true] {
                 let (events, _received) = mpsc::channel(99);
-                let new = GetOptions { stream, ..request("b") };
+                let new = GetRequest { stream, ..request("b") };
                 let problem = node.service.downloads.get(new, events).await.unwrap_err();
                 assert!(problem.message.starts_with("cannot fetch: this is the only computer"), "{problem}");
             }

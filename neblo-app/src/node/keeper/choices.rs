@@ -29,24 +29,19 @@ pub(super) fn match_target(target: &str) -> impl Fn(&str, &Root) -> bool + use<>
     move |name, root| wanted_root.map_or_else(|| fold(name) == wanted, |wanted| wanted == *root)
 }
 
-/// Reads what a request asks for. Release 0.2.2 has promised that `{}` and a size of null end a keeper. Its programs send a
-/// size with a `dir` of null, and mean that the copies stay where they are.
+/// Reads what a request asks for.
 pub(super) fn read_order(
     KeepRequest { size, dir, off }: KeepRequest,
     data_dir: PathBuf,
 ) -> Result<KeepOrder, NodeProblem> {
-    let is_off = off.unwrap_or(size == Some(None) || size.is_none() && dir.is_none());
-    match (is_off, size, dir) {
-        (true, None | Some(None), None | Some(None)) => Ok(KeepOrder::Off),
-        (true, ..) | (false, Some(None), _) => {
-            Err(NodeProblem::usage("the request both ends the keeper and goes on with it")
-                .advise("to delete all copies, send only `off`; to change a setting, leave out the others"))
-        }
-        (false, Some(size), Some(None)) => Ok(KeepOrder::On { size, dir: None }),
-        (false, size, dir) => {
-            Ok(KeepOrder::On { size: size.flatten(), dir: dir.map(|dir| dir.map_or(data_dir, PathBuf::from)) })
-        }
+    if off != Some(true) {
+        return Ok(KeepOrder::On { size, dir: dir.map(|dir| dir.map_or(data_dir, PathBuf::from)) });
     }
+    if size.is_some() || dir.flatten().is_some() {
+        return Err(NodeProblem::usage("the request both ends the keeper and goes on with it")
+            .advise("to delete all copies, send only `off`; to change a setting, leave out `off`"));
+    }
+    Ok(KeepOrder::Off)
 }
 
 impl Keeper {

@@ -487,7 +487,7 @@ fn a_folder_of_release_0_2_2_opens_whole_and_outlasts_a_lost_database() {
 }
 
 #[test]
-fn only_an_explicit_or_a_released_request_ends_a_keeper() {
+fn only_an_explicit_request_ends_a_keeper() {
     let read = |json| match read_order(serde_json::from_str(json).unwrap(), "/data".into()) {
         Ok(KeepOrder::Off) => "off".to_owned(),
         Ok(KeepOrder::On { size, dir }) => format!("{size:?} {dir:?}"),
@@ -495,16 +495,15 @@ fn only_an_explicit_or_a_released_request_ends_a_keeper() {
     };
     for (json, order) in [
         (r#"{"off": true}"#, "off"),
-        ("{}", "off"),
-        (r#"{"size": null, "dir": null}"#, "off"),
+        ("{}", "None None"),
+        (r#"{"size": null, "dir": null}"#, r#"None Some("/data")"#),
         (r#"{"off": false}"#, "None None"),
         (r#"{"size": 5}"#, "Some(5) None"),
-        (r#"{"size": 5, "dir": null}"#, "Some(5) None"),
+        (r#"{"size": 5, "dir": null}"#, r#"Some(5) Some("/data")"#),
         (r#"{"dir": "/disk"}"#, r#"None Some("/disk")"#),
         (r#"{"dir": null}"#, r#"None Some("/data")"#),
-        (r#"{"size": null, "dir": "/disk"}"#, "refused"),
         (r#"{"off": true, "size": 5}"#, "refused"),
-        (r#"{"off": false, "size": null}"#, "refused"),
+        (r#"{"off": true, "dir": "/disk"}"#, "refused"),
     ] {
         assert_eq!(read(json), order, "{json}");
     }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     formats::metadata::Metadata,
-    model::{FileId, PublishEvent, PublishOptions, explain_partial_catalogue},
+    model::{FileId, PublishEvent, PublishRequest, explain_partial_catalogue},
     node::context::Context,
     problem::{NextStep, NodeProblem},
     storage::content::{MAX_CONTENT_LEN, Root, is_partial},
@@ -19,7 +19,7 @@ use crate::{
 
 /// Creates metadata before the source is read, and returns the file that it checked. It uses the largest possible
 /// lengths: if it fits an announcement, the real one does too.
-pub(super) fn create_metadata(options: &PublishOptions) -> Result<(Metadata, FileId), NodeProblem> {
+pub(super) fn create_metadata(options: &PublishRequest) -> Result<(Metadata, FileId), NodeProblem> {
     let (path, file) = (Path::new(&options.path), options.file);
     if !path.is_absolute() {
         return Err(NodeProblem::usage("the node needs an absolute path"));
@@ -56,7 +56,7 @@ pub(super) fn create_metadata(options: &PublishOptions) -> Result<(Metadata, Fil
 }
 
 /// Refuses an unlisted publication that cannot be one.
-pub(super) async fn check_unlisted(node: &Context, options: &PublishOptions) -> Result<(), NodeProblem> {
+pub(super) async fn check_unlisted(node: &Context, options: &PublishRequest) -> Result<(), NodeProblem> {
     if options.unlisted && options.follow && !options.again {
         return Err(NodeProblem::usage("only what is listed can be followed").next(NextStep::ListToFollow));
     }
@@ -111,7 +111,7 @@ mod tests {
         for name in ["film.mkv.neblo-part", "film.mkv.neblo-ranges"] {
             let path = dir.path().join(name);
             std::fs::write(&path, "begun").unwrap();
-            let options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+            let options = PublishRequest { path: path.display().to_string(), ..PublishRequest::default() };
             assert!(create_metadata(&options).unwrap_err().message.contains("unfinished"));
         }
     }
@@ -121,7 +121,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("my notes.txt").display().to_string();
         let file = Some(FileId { device: 1, inode: 1 });
-        let problem = create_metadata(&PublishOptions { path, file, ..PublishOptions::default() }).unwrap_err();
+        let problem = create_metadata(&PublishRequest { path, file, ..PublishRequest::default() }).unwrap_err();
         assert_eq!(problem.code, Code::NotFound);
         assert!(
             crate::problem::Problem::from(problem).hint.unwrap().contains("neblo publish - --name 'my notes.txt' < '")

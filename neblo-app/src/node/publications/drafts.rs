@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     formats::names::check_name,
-    model::{DraftFile, Preview, PublishEvent, PublishOptions},
+    model::{DraftFile, Preview, PublishEvent, PublishRequest},
     node::{contents::Copies, publications::Publications, run_blocking},
     problem::NodeProblem,
     storage::{
@@ -130,7 +130,7 @@ impl Publications {
     pub(crate) async fn publish_draft(
         &self,
         draft: u32,
-        options: PublishOptions,
+        options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let path = self.contents.copies.find_draft(draft)?;

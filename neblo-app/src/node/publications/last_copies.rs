@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Publications, ledger::Version, losses::FileState, scan::Scan, versions::Versions};
 use crate::{
     formats::codes::link::Kind,
-    model::{AlbumReplacement, PublishOptions},
+    model::{AlbumReplacement, PublishRequest},
     node::run_blocking,
     problem::{Code, NextStep, NodeProblem},
     storage::{content::Extras, traces::list_examples},
@@ -90,7 +90,7 @@ impl Publications {
     pub(super) fn check_losses_are_proven(
         &self,
         earlier: &Versions,
-        options: &PublishOptions,
+        options: &PublishRequest,
     ) -> Result<(), NodeProblem> {
         if options.moved {
             return Ok(());

@@ -9,7 +9,7 @@ use super::{
     scan::{SETTLED_AFTER, Scan},
 };
 use crate::{
-    model::{FollowRequest, PublishEvent, PublishOptions, write_warning},
+    model::{FollowRequest, PublishEvent, PublishRequest, write_warning},
     node::publications::Publications,
     problem::NodeProblem,
     storage::{
@@ -47,12 +47,12 @@ impl Publications {
 
     async fn try_new_version(&self, version: &Version, has_changed: bool) -> Result<Option<Duration>, NodeProblem> {
         let clock = self.node.clock();
-        let options = PublishOptions {
+        let options = PublishRequest {
             path: version.source_path().display().to_string(),
             name: Some(version.publication.metadata.name.clone()),
             again: true,
             is_automatic: true,
-            ..PublishOptions::default()
+            ..PublishRequest::default()
         };
         let (last, request, contents) = (version.clone(), options.clone(), self.contents.clone());
         let node = self.node.clone();

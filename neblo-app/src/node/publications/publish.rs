@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     formats::{codes::link::Kind, metadata::Metadata},
-    model::{self, FileId, PublishEvent, PublishOptions},
+    model::{self, FileId, PublishEvent, PublishRequest},
     node::{failure, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     storage::{
@@ -45,7 +45,7 @@ struct Job {
     path: PathBuf,
     /// The same without symbolic links. `None` for data that the node has received.
     real_path: Option<PathBuf>,
-    options: PublishOptions,
+    options: PublishRequest,
     /// Still without root and lengths.
     metadata: Metadata,
     earlier: Versions,
@@ -55,7 +55,7 @@ struct Job {
 
 impl Job {
     /// Publishes data that the node has received. It has no earlier versions.
-    fn for_copy(path: PathBuf, options: PublishOptions, metadata: Metadata) -> Self {
+    fn for_copy(path: PathBuf, options: PublishRequest, metadata: Metadata) -> Self {
         Self { path, real_path: None, options, metadata, earlier: Versions::default(), cleaned: None }
     }
 }
@@ -72,7 +72,7 @@ impl Publications {
     /// Publishes a file or folder. Every new version takes this way too.
     pub(crate) async fn publish(
         &self,
-        mut options: PublishOptions,
+        mut options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let path = PathBuf::from(&options.path);
@@ -102,7 +102,7 @@ impl Publications {
     /// Publishes bytes that are in no file, such as a command's output. The node keeps a copy.
     pub(crate) async fn publish_bytes<B, E>(
         &self,
-        options: PublishOptions,
+        options: PublishRequest,
         bytes: impl Stream<Item = Result<B, E>> + Unpin,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem>
@@ -110,7 +110,7 @@ impl Publications {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        let mut options = PublishOptions { file: None, no_dates: options.no_dates || options.clean, ..options };
+        let mut options = PublishRequest { file: None, no_dates: options.no_dates || options.clean, ..options };
         prepare_for_batch(&mut options)?;
         let name = options.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
         let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.list_tags())?;
@@ -127,12 +127,12 @@ impl Publications {
     pub(super) async fn publish_copy(
         &self,
         mut path: PathBuf,
-        options: PublishOptions,
+        options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let (name, is_folder) = (options.name.clone().map_or_else(|| choose_name(&path), Ok)?, path.is_dir());
         let mut options =
-            PublishOptions { again: false, follow: false, replace: options.replace || options.add, ..options };
+            PublishRequest { again: false, follow: false, replace: options.replace || options.add, ..options };
         // Of two drafts for one folder, the second must see the files of the first.
         let _one_version_at_a_time = self.sources.paths.lock(Path::new(&name)).await;
         let earlier = Versions(if options.replace && is_folder { self.list_dropped_albums(&name) } else { Vec::new() });
@@ -141,7 +141,7 @@ impl Publications {
         self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let (publications, sender) = (self.clone(), events.clone());
-        let PublishOptions { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, later, .. } = options;
+        let PublishRequest { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, later, .. } = options;
         let (last, keeps_time) = (earlier.iter().next_back().filter(|_| add).cloned(), keep_time == Some(true));
         let preparing = run_blocking(move || {
             let copies = &publications.contents.copies;
@@ -170,14 +170,14 @@ impl Publications {
         });
         let (path, notes, cleaned) = preparing.await?;
         warn(&events, notes).await;
-        let options = PublishOptions { no_copies, no_dates, replace, allow_weak, later, ..PublishOptions::default() };
+        let options = PublishRequest { no_copies, no_dates, replace, allow_weak, later, ..PublishRequest::default() };
         self.publish_source(Job { earlier, cleaned, ..Job::for_copy(path, options, metadata) }, events, publishing)
             .await
     }
 
     async fn prepare_to_publish(
         &self,
-        options: &PublishOptions,
+        options: &PublishRequest,
         events: &mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         self.node.check_nodes("publish", options.allow_weak).await?;
@@ -422,7 +422,7 @@ impl Publications {
     }
 
     /// Refuses to share one content both at once and for later, unless the user has chosen. The first would give the second away.
-    fn check_same_content(&self, root: &Root, options: &PublishOptions) -> Result<(), NodeProblem> {
+    fn check_same_content(&self, root: &Root, options: &PublishRequest) -> Result<(), NodeProblem> {
         for same in self.list_versions(|it| it.publication.metadata.root == *root) {
             same.check_readable()?;
             match (same.choices.is_later, options.later) {
@@ -480,7 +480,7 @@ impl Publications {
 }
 
 /// Fails if the node has `read` another file than the one that it has checked.
-fn check_file(options: &PublishOptions, read: Option<FileId>) -> Result<(), NodeProblem> {
+fn check_file(options: &PublishRequest, read: Option<FileId>) -> Result<(), NodeProblem> {
     if options.file.is_none() || options.file == read {
         return Ok(());
     }
@@ -522,7 +522,7 @@ mod tests {
             let [path, other] = ["a.txt", "other.txt"].map(|name| dir.path().join(name));
             std::fs::write(&path, "a").unwrap();
             std::fs::write(&other, "b").unwrap();
-            let mut options = PublishOptions { path: path.display().to_string(), ..PublishOptions::default() };
+            let mut options = PublishRequest { path: path.display().to_string(), ..PublishRequest::default() };
             let (metadata, checked) = create_metadata(&options).unwrap();
             options.file = Some(checked);
             let (events, _lines) = mpsc::channel(9);

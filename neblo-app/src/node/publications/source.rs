@@ -106,11 +106,7 @@ impl Source {
         let (path, (device, inode)) = (scan.path.as_path(), collection.id());
         let hashed = collection.hash_files(Some(outboards), progress).map_err(failed)?;
         outboards.keep_manifest(&hashed.manifest).map_err(failed)?;
-        let mut warnings = hashed.left_out.sentences(path);
-        if !hashed.is_for_all() {
-            let count = hashed.files.len();
-            warnings.push(format!("nodes of version 0.1 cannot fetch a folder as large as this one ({count} files)"));
-        }
+        let warnings = hashed.left_out.sentences(path);
         let attributes = hashed.files.iter().map(|file| Attributes::at(&file.path)).collect();
         let change_times = hashed.files.iter().map(|file| find_change_time(scan, &file.entry.path)).collect();
         let entries = hashed.files.into_iter().map(|file| Entry {

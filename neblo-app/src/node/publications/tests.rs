@@ -162,15 +162,14 @@ async fn a_command_that_stops_waiting_publishes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path()).await;
     let data = node.data.path();
-    let _api = tasks::spawn(api::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
+    let _api = tasks::spawn(api::server::serve(api::bind(data).unwrap(), node.service.clone(), std::future::pending()));
     let path = dir.path().join("a.txt");
     fs::write(&path, vec![7; 2 << 20]).unwrap();
     let request = PublishRequest {
         path: path.to_str().unwrap().into(),
-        name: None,
-        tags: Vec::new(),
         // There is no other node, so it cannot succeed.
         allow_weak: false,
+        ..PublishRequest::default()
     };
     let mut events = api::Client::new(data).lines::<PublishEvent>("/v1/publish", &request).await.unwrap();
     while events.next().await.unwrap() != Some(PublishEvent::Announcing) {}

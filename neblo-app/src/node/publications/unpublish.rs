@@ -11,19 +11,18 @@ use crate::{
         codes::link::Target,
         metadata::{Metadata, lease::LeaseId},
     },
-    model::{KeptCause, StillKept, UnpublishOptions, UnpublishResult, Unpublished},
+    model::{KeptCause, StillKept, UnpublishRequest, Unpublished},
     node::{publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         content::Root,
         store::{Publication, PublicationRow},
     },
-    tasks,
 };
 
 impl Publications {
     /// Unpublishes content under all names that match the target.
-    pub(crate) async fn unpublish(&self, request: UnpublishOptions) -> Result<UnpublishResult, NodeProblem> {
+    pub(crate) async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, NodeProblem> {
         let target = self.node.parse_target(&request.target)?;
         let root = *target.root();
         let same_content = self.list_versions(|it| it.publication.metadata.root == root);
@@ -47,10 +46,7 @@ impl Publications {
             }
             Some(true) => {
                 let lacks_consent = chosen.iter().any(|it| !it.publication.allow_weak);
-                let node = self.node.clone();
-                // Earlier releases have promised that this future is `Sync`, and that of `is_weak` is not.
-                let is_weak = tasks::spawn(async move { node.is_weak().await }).await?;
-                if lacks_consent && !self.node.is_cut_off() && is_weak {
+                if lacks_consent && !self.node.is_cut_off() && self.node.is_weak().await {
                     let message = "cannot take it back with the batch: with fewer than 4 here, the others could tell that it is yours";
                     return Err(NodeProblem::new(Code::Unreachable, message)
                         .advise("it is still shared; wait for more friends, or take it back at once with --now"));
@@ -88,7 +84,7 @@ impl Publications {
             cause,
             reason: self.node.explain_delay(key),
         });
-        Ok(UnpublishResult { unpublished: Unpublished { unpublished }, still_kept: kept.chain(other).collect() })
+        Ok(Unpublished { unpublished, still_kept: kept.chain(other).collect() })
     }
 
     /// Lists the publications of a content. If the name in a link is published, only that one is meant.
@@ -103,7 +99,7 @@ impl Publications {
     }
 
     /// Sends the revocations of a listed copy at once, which an earlier call has left to a batch.
-    async fn hasten_revocations(&self, root: Root) -> Result<UnpublishResult, NodeProblem> {
+    async fn hasten_revocations(&self, root: Root) -> Result<Unpublished, NodeProblem> {
         let node = self.node.clone();
         let revoking = run_blocking(move || {
             let listed: Vec<_> = node.catalogue.leases.read().iter().filter(|row| row.root == root).cloned().collect();
@@ -119,7 +115,7 @@ impl Publications {
             StillKept { name: metadata.name.clone(), last_day: row.hit.expiry_day, cause: KeptCause::NotTold, reason };
         let still_kept = Vec::from_iter(is_kept.then_some(kept));
         let publication = self.describe_row(&metadata, row.hit.expiry_day);
-        Ok(UnpublishResult { unpublished: Unpublished { unpublished: vec![publication] }, still_kept })
+        Ok(Unpublished { unpublished: vec![publication], still_kept })
     }
 
     /// Ends a publication with its previews.

@@ -13,7 +13,7 @@ use crate::{
             versions::{MAX_EARLIER, is_version_tag},
         },
     },
-    model::{PublishOptions, write_warning},
+    model::{PublishRequest, write_warning},
     problem::{Code, NextStep, NodeProblem},
     storage::{
         mount::Drive,
@@ -61,14 +61,14 @@ impl Version {
     }
 
     /// Whether a new version of its path with these options may take it back, or end its copies.
-    pub(super) fn may_end_with(&self, options: &PublishOptions) -> bool {
+    pub(super) fn may_end_with(&self, options: &PublishRequest) -> bool {
         let is_always_replaced = self.original.is_some() || self.choices.follow || self.choices.is_later;
         let is_replaced = options.again || options.replace || options.follow || options.clean || options.is_unlisted();
         is_always_replaced || is_replaced || options.no_copies || options.no_dates && !self.choices.no_dates
     }
 
     /// Refuses a new version that may come from other files than the user means. Blocks on the disk.
-    pub(super) fn check_drive(&self, options: &PublishOptions) -> Result<(), NodeProblem> {
+    pub(super) fn check_drive(&self, options: &PublishRequest) -> Result<(), NodeProblem> {
         let why = match self.compare_drive() {
             _ if options.moved => return Ok(()),
             Drive::Missing => DRIVE_MISSING,
@@ -101,12 +101,12 @@ impl Versions {
     }
 
     /// Finds the version that a request continues: the last one with its name, or else the last of all.
-    pub(super) fn find_last(&self, options: &PublishOptions) -> Option<&Version> {
+    pub(super) fn find_last(&self, options: &PublishRequest) -> Option<&Version> {
         options.name.as_deref().and_then(|name| self.named(name).next_back()).or(self.0.last())
     }
 
     /// Completes a request with the choices of the last version. Returns a sentence for each one that its user may have forgotten.
-    pub(super) fn apply_choices(&self, options: &mut PublishOptions) -> Result<Vec<String>, NodeProblem> {
+    pub(super) fn apply_choices(&self, options: &mut PublishRequest) -> Result<Vec<String>, NodeProblem> {
         self.iter().try_for_each(Version::check_readable)?;
         let last = self.find_last(options);
         if options.again {
@@ -160,7 +160,7 @@ impl Versions {
     }
 
     /// Begins the choices of a new version. It is followed if the last one was. `warned` are the traces that its user has been warned of.
-    pub(super) fn begin_choices(&self, options: &PublishOptions, metadata: &Metadata, warned: Sorts) -> Choices {
+    pub(super) fn begin_choices(&self, options: &PublishRequest, metadata: &Metadata, warned: Sorts) -> Choices {
         let mut earlier = Vec::new();
         for before in self.iter().rev() {
             // The root of an unlisted version would let everybody fetch it.
@@ -195,7 +195,7 @@ impl Versions {
     }
 
     /// Issues the lease of a new version, unless its user has forbidden copies or was never asked.
-    pub(super) fn issue_lease(&self, options: &PublishOptions, metadata: &Metadata, today: u32) -> Option<Lessor> {
+    pub(super) fn issue_lease(&self, options: &PublishRequest, metadata: &Metadata, today: u32) -> Option<Lessor> {
         let earlier = self.named(&metadata.name).rev().find_map(|it| it.lessor.as_ref());
         let is_allowed = !options.no_copies && !metadata.is_unlisted() && (!options.again || earlier.is_some());
         let mut lessor = is_allowed.then(|| Lessor::issue(earlier, today, &mut rand::rng()))?;
@@ -226,7 +226,7 @@ impl Versions {
 }
 
 /// Refuses the choices that a publication for later cannot have, and hides its dates.
-pub(super) fn prepare_for_batch(options: &mut PublishOptions) -> Result<(), NodeProblem> {
+pub(super) fn prepare_for_batch(options: &mut PublishRequest) -> Result<(), NodeProblem> {
     let why = match () {
         () if !options.is_later() => return Ok(()),
         () if options.is_unlisted() || options.no_copies => "a keeper must hold and list it",

@@ -22,7 +22,7 @@ use crate::{
         metadata::{Metadata, media_type_of, versions::is_version_tag},
         query,
     },
-    model::{CommandSearchEvent, SearchEvent, SearchHit, SearchOptions},
+    model::{CommandSearchEvent, SearchEvent, SearchHit, SearchRequest},
     problem::{Code, NextStep, NodeProblem},
     storage::{content::Root, index::Finding},
 };
@@ -81,7 +81,7 @@ impl Search {
     /// Searches all that is shared. [`SearchEvent`] lists the events.
     pub(crate) async fn search(
         &self,
-        request: SearchOptions,
+        request: SearchRequest,
         events: mpsc::Sender<CommandSearchEvent>,
     ) -> Result<(), NodeProblem> {
         let clock = self.node.clock();
@@ -131,12 +131,12 @@ impl Search {
     async fn search_at_home(
         &self,
         query: &query::Query,
-        request: &SearchOptions,
+        request: &SearchRequest,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<CatalogueState, NodeProblem> {
         let (catalogue, began) = (&self.node.catalogue, self.node.clock().now());
-        let SearchOptions { order, looks_inside, preview, is_typing, .. } = *request;
+        let SearchRequest { order, looks_inside, preview, is_typing, .. } = *request;
         let (limit, today, window) = (clamp_limit(request), self.node.today(), clamp_window(request));
         let search = async || {
             let (query, leases, present) =
@@ -182,7 +182,7 @@ impl Search {
     async fn search_at_leaders(
         &self,
         query: &query::Query,
-        request: &SearchOptions,
+        request: &SearchRequest,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, NodeProblem> {
@@ -230,7 +230,7 @@ impl Search {
     async fn send_hits(
         &self,
         query: &query::Query,
-        request: &SearchOptions,
+        request: &SearchRequest,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, NodeProblem> {
@@ -250,7 +250,7 @@ impl Search {
         &self,
         query: &query::Query,
         wanted: usize,
-        request: &SearchOptions,
+        request: &SearchRequest,
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, NodeProblem> {
@@ -313,11 +313,11 @@ impl Search {
     }
 }
 
-fn clamp_limit(request: &SearchOptions) -> usize {
+fn clamp_limit(request: &SearchRequest) -> usize {
     request.limit.clamp(1, 1000)
 }
 
-fn clamp_window(request: &SearchOptions) -> Duration {
+fn clamp_window(request: &SearchRequest) -> Duration {
     Duration::from_millis(request.timeout_ms.clamp(100, 3_600_000))
 }
 

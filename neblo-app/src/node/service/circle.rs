@@ -21,12 +21,12 @@ use crate::{
 
 impl Service {
     /// Creates a code with which others join the network, and says where it works.
-    pub(crate) async fn invite(&self, request: InviteRequest) -> Result<model::CommandInvitation, NodeProblem> {
+    pub(crate) async fn invite(&self, request: InviteRequest) -> Result<model::Invitation, NodeProblem> {
         let service = self.clone();
         run_blocking(move || service.write_invitation(request)).await
     }
 
-    pub(super) fn write_invitation(&self, request: InviteRequest) -> Result<model::CommandInvitation, NodeProblem> {
+    pub(super) fn write_invitation(&self, request: InviteRequest) -> Result<model::Invitation, NodeProblem> {
         request.name.as_deref().map_or(Ok(()), check_title)?;
         let (host, mut options) = (self.node.net.host(), InviteOptions::default());
         (options.name, options.people) = (request.name, request.people);
@@ -47,7 +47,7 @@ impl Service {
         } else {
             how.to_do.filter(|_| reach < Reach::Internet || is_public && !how.is_tested)
         };
-        let invitation = model::Invitation {
+        Ok(model::Invitation {
             code: code.to_string(),
             network: code.network.name.clone(),
             join_cost: code.network.join_cost,
@@ -55,9 +55,10 @@ impl Service {
             subgroup_size: code.network.subgroup_size,
             reach,
             peers: code.peers.iter().map(describe_peer).collect(),
-        };
-        let gives_away = self.list_own_hosts(&code.bootstrap());
-        Ok(model::CommandInvitation { invitation, next_step, people: code.people(), gives_away })
+            next_step,
+            people: code.people(),
+            gives_away: self.list_own_hosts(&code.bootstrap()),
+        })
     }
 
     /// Lists the IP addresses and host names at which these addresses lead to this node without a relay.

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     problem::NodeProblem,
-    storage::index::{Index, Location},
+    storage::index::Index,
     streams::{transfer::RateLimiter, tunnel::Rates},
     tasks,
 };
@@ -60,7 +60,7 @@ pub struct Service {
 impl Service {
     /// Starts the services and returns their tasks.
     pub(super) async fn start(node: Context) -> Result<(Self, Vec<AbortHandle>), NodeProblem> {
-        let index = Index::open(&Location::Memory).map_err(|error| NodeProblem::failed(error.to_string()))?;
+        let index = Index::new();
         let (contents, node) = (Arc::new(Contents::open(node.data.clone())?), Arc::new(node));
         let limits = &node.config().limits;
         let [upload, download] = [limits.upload_rate, limits.download_rate]
@@ -130,7 +130,7 @@ impl Service {
     }
 
     /// Stops all downloads. They resume after the next start.
-    pub async fn stop(&self) {
+    pub(crate) async fn stop(&self) {
         if let count @ 1.. = self.node.list_unconfirmed().len() {
             tracing::warn!(target: "neblo", "taken back, but not confirmed, so a keeper may still show it: {count}");
         }

@@ -6,9 +6,9 @@ use tokio::sync::mpsc;
 use super::Service;
 use crate::{
     model::{
-        CommandSearchEvent, CommandStatus, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedGetRequest,
-        ExtendedPublishRequest, GetEvent, Invitation, InviteRequest, Paths, Publication, PublishEvent, SearchEvent,
-        SearchRequest, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished,
+        CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, GetEvent, GetRequest, Invitation,
+        InviteRequest, Paths, Publication, PublishEvent, PublishRequest, SearchEvent, SearchRequest, Status, Transfer,
+        UnexposeRequest, UnpublishRequest, Unpublished,
     },
     problem::Problem,
 };
@@ -16,7 +16,7 @@ use crate::{
 impl Service {
     /// The node's status.
     pub async fn status(&self) -> Result<Status, Problem> {
-        Ok(self.report_status().await.map(CommandStatus::into_released)?)
+        Ok(self.report_status().await?)
     }
 
     /// The node's paths and relayed traffic.
@@ -26,23 +26,19 @@ impl Service {
 
     /// Creates a code with which others join the network.
     pub fn invitation(&self) -> Result<Invitation, Problem> {
-        Ok(self.write_invitation(InviteRequest::default()).map(|told| told.invitation)?)
+        Ok(self.write_invitation(InviteRequest::default())?)
     }
 
     /// Publishes a file or folder. [`PublishEvent`] lists the events. If the reader disconnects, it publishes nothing,
     /// because nobody would get the link.
-    pub async fn publish(
-        &self,
-        request: impl Into<ExtendedPublishRequest>,
-        events: mpsc::Sender<PublishEvent>,
-    ) -> Result<(), Problem> {
-        Ok(self.publications.publish(request.into().into(), events).await?)
+    pub async fn publish(&self, request: PublishRequest, events: mpsc::Sender<PublishEvent>) -> Result<(), Problem> {
+        Ok(self.publications.publish(request, events).await?)
     }
 
     /// Publishes bytes that are in no file, such as a command's output. The node keeps a copy.
     pub async fn publish_bytes<B, E>(
         &self,
-        request: impl Into<ExtendedPublishRequest>,
+        request: PublishRequest,
         bytes: impl Stream<Item = Result<B, E>> + Unpin,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), Problem>
@@ -50,12 +46,12 @@ impl Service {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        Ok(self.publications.publish_bytes(request.into().into(), bytes, events).await?)
+        Ok(self.publications.publish_bytes(request, bytes, events).await?)
     }
 
     /// Unpublishes content under all names that match the target.
     pub async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, Problem> {
-        Ok(self.publications.unpublish(request.into()).await?.unpublished)
+        Ok(self.publications.unpublish(request).await?)
     }
 
     /// Lists the publications.
@@ -73,18 +69,14 @@ impl Service {
             {}
             drop(found);
         };
-        Ok(futures::join!(self.search.search(request.into(), sender), forward).0?)
+        Ok(futures::join!(self.search.search(request, sender), forward).0?)
     }
 
     /// Downloads content, or watches a running download of it. [`GetEvent`] lists the events.
     ///
     /// The download continues when the reader disconnects, unless its data goes to `events`.
-    pub async fn get(
-        &self,
-        request: impl Into<ExtendedGetRequest>,
-        events: mpsc::Sender<GetEvent>,
-    ) -> Result<(), Problem> {
-        Ok(self.downloads.get(request.into().into(), events).await?)
+    pub async fn get(&self, request: GetRequest, events: mpsc::Sender<GetEvent>) -> Result<(), Problem> {
+        Ok(self.downloads.get(request, events).await?)
     }
 
     /// All downloads, including finished ones, oldest first.
@@ -109,7 +101,7 @@ impl Service {
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
     pub async fn expose(&self, request: ExposeRequest) -> Result<Exposed, Problem> {
-        Ok(self.tunnels.expose(request.into()).await?.exposed)
+        Ok(self.tunnels.expose(request).await?.exposed)
     }
 
     /// Lists the exposed addresses.
@@ -124,11 +116,11 @@ impl Service {
 
     /// Opens the service of a link at a local address. It closes when the reader of `events` has gone.
     pub async fn connect(&self, request: ConnectRequest, events: mpsc::Sender<ConnectEvent>) -> Result<(), Problem> {
-        Ok(self.tunnels.connect(request.into(), events).await?)
+        Ok(self.tunnels.connect(request, events).await?)
     }
 
     /// Ends all tunnels. Connections through them break at once.
-    pub async fn end_tunnels(&self) {
+    pub(crate) async fn end_tunnels(&self) {
         self.tunnels.end_tunnels().await;
     }
 }

@@ -6,7 +6,7 @@ use neblo_platform::rights::check_writable;
 
 use super::Service;
 use crate::{
-    config::{CONFIG_FILE, Overrides, Settings, settings},
+    config::{CONFIG_FILE, Config, Overrides, settings},
     model::{PreferenceChanges, Preferences},
     node::run_blocking,
     problem::{NextStep, NodeProblem},
@@ -26,7 +26,7 @@ impl Service {
 
     pub(crate) async fn read_preferences(&self) -> Result<Preferences, NodeProblem> {
         let data_dir = self.node.data.path().to_owned();
-        let saved = run_blocking(move || Ok(Settings::load(&data_dir, Overrides::default())?)).await?;
+        let saved = run_blocking(move || Ok(Config::load(&data_dir, Overrides::default())?)).await?;
         Ok(Preferences {
             upload_rate: self.rates.upload.rate(),
             download_rate: self.rates.download.rate(),

@@ -8,7 +8,7 @@ use neblo_behaviour::{protocol::interface, swarm::Details};
 use super::Service;
 use crate::{
     config::Policy,
-    model::{self, CommandStatus, PathState, Paths, Peer, Range, Ring, Role, Subgroup, reachability},
+    model::{self, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup, reachability},
     model::{RelayLimit, RelayLimitReason},
     node::{
         context::{
@@ -24,7 +24,7 @@ use crate::{
 
 impl Service {
     /// The node's status.
-    pub(crate) async fn report_status(&self) -> Result<CommandStatus, NodeProblem> {
+    pub(crate) async fn report_status(&self) -> Result<Status, NodeProblem> {
         let status = self.node.protocol_status().await?;
         let ring = status.address.map(|address| Ring {
             address: address.to_string(),
@@ -67,7 +67,7 @@ impl Service {
         });
         let data = self.node.data.clone();
         let disk_trouble = tasks::spawn_blocking(move || data.find_trouble()).await?;
-        let mut report = CommandStatus {
+        let mut report = Status {
             privacy: None,
             is_open: self.node.config().secret.is_none(),
             waits: [
@@ -149,7 +149,7 @@ impl Service {
     }
 
     /// Lists the members that carry circuits to this node, or from it to its first relay.
-    fn list_circuit_relays(&self, report: &CommandStatus, details: &Details) -> BTreeSet<PeerId> {
+    fn list_circuit_relays(&self, report: &Status, details: &Details) -> BTreeSet<PeerId> {
         let mut relays: BTreeSet<_> = report.reachability.relay_ids.iter().filter_map(|id| id.parse().ok()).collect();
         let peers = self.node.net.host().peers();
         for first in peers.iter().filter(|peer| details.first_relay_nodes.contains(&peer.id.to_bytes())) {

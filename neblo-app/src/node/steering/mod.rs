@@ -16,10 +16,7 @@ use self::choice::{Ending, Offers, Row, Sample, Source, SourceChoice, Step, rank
 pub(super) use self::moving_stream::{MovingStream, has_moved};
 use super::context::Context;
 use crate::{
-    formats::metadata::{
-        keeper::{Declined, KeeperMark},
-        lease::LeaseId,
-    },
+    formats::metadata::{keeper::Declined, lease::LeaseId},
     storage::content::Root,
     streams::transfer::{
         StreamEnd,
@@ -264,7 +261,6 @@ impl Steering {
         let may_grow = |(keeper, hit): &&(PeerId, Hit)| {
             present.contains(keeper)
                 && own_rank.is_none_or(|own| rank(keeper) < own)
-                && KeeperMark::serves_growing(&hit.payload)
                 && Declined::read(&hit.payload, &hit.key).is_some_and(|declined| !declined.contains(id))
         };
         let mut keepers: Vec<_> = leases.keepers().filter(may_grow).map(|(keeper, _)| *keeper).collect();

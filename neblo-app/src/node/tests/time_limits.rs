@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::{
     frontend::{
-        api::{GetOptions, PublishEvent, PublishRequest, SearchEvent, SearchRequest},
+        api::{GetRequest, PublishEvent, PublishRequest, SearchEvent, SearchRequest},
         output::Output,
     },
     problem::{Code, Problem},
@@ -47,11 +47,12 @@ async fn publish(node: &Node, path: &Path, allow_weak: bool) -> Result<String, P
 }
 
 async fn search(node: &Node, query: &str, allow_weak: bool) -> Result<Vec<SearchEvent>, Problem> {
-    let request = SearchRequest { query: query.to_owned(), limit: 50, timeout_ms: 3_000, allow_weak };
+    let request =
+        SearchRequest { query: query.to_owned(), limit: 50, timeout_ms: 3_000, allow_weak, ..SearchRequest::default() };
     collect(async |events| node.service.search(request, events).await).await
 }
 
-async fn get(node: &Node, options: GetOptions) -> Result<(), Problem> {
+async fn get(node: &Node, options: GetRequest) -> Result<(), Problem> {
     collect(async |events| Ok(node.service.downloads.get(options, events).await?)).await.map(drop)
 }
 
@@ -64,7 +65,7 @@ fn a_lone_node_refuses_at_once() {
         let (began, output) = (net.elapsed(), dir.path().join("b").display().to_string());
         for allow_weak in [false, true] {
             let wanted =
-                GetOptions { target: "ab".repeat(32), output: output.clone(), allow_weak, ..GetOptions::default() };
+                GetRequest { target: "ab".repeat(32), output: output.clone(), allow_weak, ..GetRequest::default() };
             assert_eq!(publish(&node, &source, allow_weak).await.unwrap_err().code, Code::Unreachable);
             assert_eq!(search(&node, "a", allow_weak).await.unwrap_err().code, Code::Unreachable);
             assert_eq!(get(&node, wanted).await.unwrap_err().code, Code::Unreachable);
@@ -113,7 +114,7 @@ fn downloads_without_a_publisher_end_soon_after_their_time_limit() {
         let began = net.elapsed();
         let wanted = [(&file, "a", false), (&photos, "b", false), (&file, "-", true)].map(|(link, name, stream)| {
             let (target, output) = (link.clone(), dir.path().join(name).display().to_string());
-            GetOptions { target, output, stream, allow_weak: true, timeout_ms: Some(3_000), ..GetOptions::default() }
+            GetRequest { target, output, stream, allow_weak: true, timeout_ms: Some(3_000), ..GetRequest::default() }
         });
         for ended in join_all(wanted.map(|options| get(&nodes[3], options))).await {
             assert_eq!(ended.unwrap_err().code, Code::Unreachable);

@@ -23,7 +23,7 @@ use crate::{
 
 /// Most tunnels.
 const MAX_LINKS: usize = 256;
-/// With this many tunnels, those without a connection close before another one opens. Released relays carry 32 streams of a node.
+/// With this many tunnels, those without a connection close before another one opens. Each takes a place at its relays.
 const CLOSE_IDLE_AT: usize = 8;
 /// Time to open a tunnel. A program waits meanwhile.
 const OPEN_WITHIN: Duration = Duration::from_secs(20);
@@ -195,6 +195,7 @@ mod tests {
     use tokio_util::compat::TokioAsyncReadCompatExt;
 
     use super::*;
+    use crate::streams::tunnel::tests::{accept, open_tunnel};
 
     #[test]
     fn a_node_that_does_not_answer_may_be_offline() {
@@ -209,8 +210,8 @@ mod tests {
         for key in (0..).take(CLOSE_IDLE_AT) {
             let (stream, service) = duplex(1024);
             tunnels.for_address(Address::new([key; 32], None), Choices::default()).unwrap().lock().await.tunnel =
-                Some(Tunnel::new(stream.compat()));
-            services.push(crate::tasks::spawn(crate::streams::tunnel::accept(service.compat(), drop)));
+                Some(open_tunnel(stream.compat()));
+            services.push(crate::tasks::spawn(accept(service.compat(), drop)));
         }
         let busy = tunnels
             .for_address(Address::new([0; 32], None), Choices::default())

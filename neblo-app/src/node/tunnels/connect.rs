@@ -12,7 +12,7 @@ use tokio_util::io::InspectWriter;
 use super::{client::Choices, server::Counted};
 use crate::{
     formats::codes::{connect::ConnectLink, service::ServiceAddress},
-    model::{ConnectEvent, ConnectOptions},
+    model::{ConnectEvent, ConnectRequest},
     node::tunnels::Tunnels,
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::{Endpoint, Listener, LocalStream, StreamState, forward},
@@ -27,7 +27,7 @@ impl Tunnels {
     /// Opens the service of a link at a local address. It closes when the reader of `events` has gone.
     pub(crate) async fn connect(
         &self,
-        request: ConnectOptions,
+        request: ConnectRequest,
         events: mpsc::Sender<ConnectEvent>,
     ) -> Result<(), NodeProblem> {
         let link = request.link.parse::<ServiceAddress>()?.to_link(&self.node.config().network);
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
     use crate::{
         node::tests::node,
-        streams::tunnel::{Tunnel, accept},
+        streams::tunnel::tests::{accept, open_tunnel},
     };
 
     /// Connects to a service that sends `answer` and then breaks the connection. Returns what the user sees.
@@ -181,7 +181,7 @@ mod tests {
             .unwrap()
             .lock()
             .await
-            .tunnel = Some(Tunnel::new(here.compat()));
+            .tunnel = Some(open_tunnel(here.compat()));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (to, rates) = (Endpoint::Tcp(listener.local_addr().unwrap()), tunnels.rates.clone());
@@ -190,7 +190,7 @@ mod tests {
             crate::tasks::spawn(async move { forward(connection, to.connect().await?, &rates).await });
         });
         let request =
-            ConnectOptions { link: link.to_string(), at: "0".into(), allow_weak: true, once: false, pause: None };
+            ConnectRequest { link: link.to_string(), at: "0".into(), allow_weak: true, once: false, pause: None };
         let (sender, mut events) = mpsc::channel(8);
         let using = async {
             let at = loop {

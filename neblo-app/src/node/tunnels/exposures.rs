@@ -20,7 +20,7 @@ use crate::{
         },
         metadata::Metadata,
     },
-    model::{self, ExposeOptions, ListedExposure, Pause, UnexposeRequest},
+    model::{self, ExposeRequest, ListedExposure, Pause, UnexposeRequest},
     node::{failure, pauses::convert_pause, tunnels::Tunnels},
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::Endpoint,
@@ -163,7 +163,7 @@ impl Tunnels {
     }
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
-    pub(crate) async fn expose(&self, request: ExposeOptions) -> Result<ListedExposure, NodeProblem> {
+    pub(crate) async fn expose(&self, request: ExposeRequest) -> Result<ListedExposure, NodeProblem> {
         let to: Endpoint = request.to.parse()?;
         if to.port() == Some(0) {
             return Err(NodeProblem::usage("no service has port 0").advise("name the port on which yours listens"));
@@ -356,7 +356,8 @@ mod tests {
         for _ in 0..100 {
             assert!(!is_announced().await);
         }
-        let (command, request) = (tunnels.clone(), model::ExposeRequest { to: "8080".into(), allow_weak: true });
+        let (command, request) =
+            (tunnels.clone(), model::ExposeRequest { to: "8080".into(), allow_weak: true, pause: None });
         tasks::spawn(async move { command.expose(request.into()).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");

@@ -46,7 +46,7 @@ impl Tunnels {
             let connecting = async {
                 let has_address = async { request.at.parse::<Endpoint>().ok()?.listen().await.ok() }.await.is_some();
                 let at = if has_address { request.at.clone() } else { "0".to_owned() };
-                tunnels.connect(ConnectRequest { at, once: false, ..request.clone() }.into(), sender).await
+                tunnels.connect(ConnectRequest { at, once: false, ..request.clone() }, sender).await
             };
             let reading = async {
                 while let Some(event) = events.recv().await {

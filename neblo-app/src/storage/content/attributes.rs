@@ -17,13 +17,13 @@ use serde::{Deserialize, Serialize};
 use super::MAX_FILES;
 
 /// Longest encoding of the attributes of all files in a publication. Each takes at most 7 bytes.
-pub const MAX_ATTRIBUTES: usize = 7 * MAX_FILES + 16;
+pub(crate) const MAX_ATTRIBUTES: usize = 7 * MAX_FILES + 16;
 
 const DAY: u64 = 24 * 60 * 60;
 
 /// Attributes of a file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attributes(
+pub(crate) struct Attributes(
     /// Whether the owner can execute it.
     pub bool,
     /// Day of its last change, counted from 1970 (UTC).
@@ -32,7 +32,7 @@ pub struct Attributes(
 
 impl Attributes {
     /// Reads the attributes from file metadata.
-    pub fn of(metadata: &Metadata) -> Self {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
         Self(is_executable(metadata), metadata.modified().ok().and_then(day_of))
     }
 

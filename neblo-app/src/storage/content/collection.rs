@@ -16,13 +16,13 @@ use super::{
 use crate::formats::names::check_relative_path;
 
 /// Most files in a collection, including empty folders.
-pub const MAX_FILES: usize = 200_000;
+pub(crate) const MAX_FILES: usize = 200_000;
 /// Most directory entries that a walk visits, including links and folders.
 const MAX_ENTRIES: usize = 10 * MAX_FILES;
 
 /// Selects which unusual files of a folder to publish.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Extras {
+pub(crate) struct Extras {
     /// Files and folders whose names start with a dot, or that Windows hides.
     pub hidden: bool,
     /// Private keys, passwords, and folders that hold them.
@@ -31,10 +31,10 @@ pub struct Extras {
 
 impl Extras {
     /// Everything that can be read, even lock files and other litter of programs.
-    pub const ALL: Self = Self { hidden: true, secrets: true };
+    pub(crate) const ALL: Self = Self { hidden: true, secrets: true };
 
     /// Lists all files below `dir`. It does not follow symbolic links.
-    pub fn walk(self, dir: &Path) -> Result<Collection, CollectionError> {
+    pub(crate) fn walk(self, dir: &Path) -> Result<Collection, CollectionError> {
         self.walk_own(dir, &mut |_, _| None)
     }
 
@@ -114,13 +114,13 @@ impl Extras {
 }
 
 /// Lists all files below `dir`, including hidden and secret ones.
-pub fn walk(dir: &Path) -> Result<Collection, CollectionError> {
+pub(crate) fn walk(dir: &Path) -> Result<Collection, CollectionError> {
     Extras::ALL.walk(dir)
 }
 
 /// A folder's files, not yet hashed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Collection {
+pub(crate) struct Collection {
     /// The folder.
     pub dir: PathBuf,
     /// Relative path with `/`, and path on disk, sorted by the relative path.
@@ -140,7 +140,7 @@ pub(crate) type KnownFiles = BTreeMap<PathBuf, (Root, Fingerprint)>;
 
 /// One hashed file of a collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CollectionFile {
+pub(crate) struct CollectionFile {
     /// The entry in the manifest.
     pub entry: ManifestEntry,
     /// Path on disk.
@@ -151,7 +151,7 @@ pub struct CollectionFile {
 
 /// The reason why a folder cannot be published.
 #[derive(Debug, thiserror::Error)]
-pub enum CollectionError {
+pub(crate) enum CollectionError {
     /// More files than fit in a collection.
     #[error("{} contains more than {MAX_FILES} files; publish its parts, or an archive of it", dir.display())]
     TooManyFiles {
@@ -215,7 +215,7 @@ fn inspect(entry: &fs::DirEntry, path: &Path, prefix: &str, extras: Extras) -> R
 
 /// A hashed collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HashedCollection {
+pub(crate) struct HashedCollection {
     /// Root of the manifest, which is the root of the collection.
     pub root: Root,
     /// The manifest as content.
@@ -226,18 +226,6 @@ pub struct HashedCollection {
     pub files: Vec<CollectionFile>,
     /// Files left out, with the reasons.
     pub left_out: LeftOut,
-}
-
-/// Most files that nodes of version 0.1 accept.
-const MAX_FILES_0_1: usize = 10_000;
-/// Longest manifest that nodes of version 0.1 accept.
-const MAX_MANIFEST_0_1: usize = 4 << 20;
-
-impl HashedCollection {
-    /// Whether nodes of version 0.1 can fetch it.
-    pub fn is_for_all(&self) -> bool {
-        self.files.len() <= MAX_FILES_0_1 && self.manifest.len() <= MAX_MANIFEST_0_1
-    }
 }
 
 impl Collection {
@@ -251,18 +239,8 @@ impl Collection {
         Self { known, ..self }
     }
 
-    /// Hashes all files in order and saves their hash trees in `outboards`. Unreadable files are left out. `progress`
-    /// gets the total number of bytes read, and may stop the work.
-    pub fn hash(
-        &self,
-        outboards: &Outboards,
-        progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
-    ) -> Result<HashedCollection, CollectionError> {
-        self.clone().hash_files(Some(outboards), progress)
-    }
-
-    /// Like `hash`, without saving hash trees, for comparisons.
-    pub fn hash_only(
+    /// Hashes all files without saving hash trees, for comparisons.
+    pub(crate) fn hash_only(
         self,
         progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
     ) -> Result<HashedCollection, CollectionError> {
@@ -380,12 +358,12 @@ mod tests {
         let folder = dir.path().join("photos");
         ["a", "b"].iter().for_each(|name| write(&folder, name, "one"));
         let walk = || Extras::default().walk(&folder).unwrap();
-        let first = walk().hash(&outboards, &mut |_| ControlFlow::Continue(())).unwrap();
+        let first = walk().clone().hash_files(Some(&outboards), &mut |_| ControlFlow::Continue(())).unwrap();
         let known = first.files.iter().map(|file| (file.path.clone(), (file.entry.root, file.fingerprint)));
         let known: KnownFiles = known.collect();
         write(&folder, "b", "another");
         let mut read = Vec::new();
-        let second = walk().with_known(known).hash(&outboards, &mut |bytes| {
+        let second = walk().with_known(known).clone().hash_files(Some(&outboards), &mut |bytes| {
             read.push(bytes);
             ControlFlow::Continue(())
         });

@@ -8,7 +8,7 @@ use std::{
 /// The reason why a file cannot be published, verified or served.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "some fields explain themselves")]
-pub enum ContentError {
+pub(crate) enum ContentError {
     /// No such file.
     #[error("{} does not exist; check the path", path.display())]
     NotFound { path: PathBuf },
@@ -113,7 +113,7 @@ impl ContentError {
     }
 
     /// Whether the published file must be published again.
-    pub fn is_source_lost(&self) -> bool {
+    pub(crate) fn is_source_lost(&self) -> bool {
         matches!(self, Self::SourceGone { .. } | Self::SourceChanged { .. } | Self::OutboardDamaged { .. })
     }
 }

@@ -32,13 +32,13 @@ pub(super) const IN_MEMORY: u64 = 1 << 20;
 /// The data that a node needs to serve publications, besides the files themselves. `<root>.obao4` holds a hash tree, and
 /// `<root>.manifest` the list of files of a collection. `<root>.thumbnail` is the thumbnail of a photo.
 #[derive(Debug, Clone)]
-pub struct Outboards {
+pub(crate) struct Outboards {
     dir: PathBuf,
 }
 
 impl Outboards {
     /// Opens `outboards/` in the data directory and creates it if needed.
-    pub fn open(data_dir: &Path) -> Result<Self, ContentError> {
+    pub(crate) fn open(data_dir: &Path) -> Result<Self, ContentError> {
         let dir = data_dir.join(FOLDER);
         ensure_private_folder(&dir).map_err(|e| ContentError::read("create", &dir, e))?;
         Ok(Self { dir })
@@ -67,17 +67,17 @@ impl Outboards {
     }
 
     /// Path of the hash tree of `root`.
-    pub fn path(&self, root: &Root) -> PathBuf {
+    pub(crate) fn path(&self, root: &Root) -> PathBuf {
         self.dir.join(format!("{}.obao4", hex::encode(root)))
     }
 
     /// Whether the hash tree for `root` exists, and can be read. A file of `len` bytes may need none.
-    pub fn has_tree(&self, root: &Root, len: u64) -> bool {
+    pub(crate) fn has_tree(&self, root: &Root, len: u64) -> bool {
         len <= IN_MEMORY || File::open(self.path(root)).is_ok()
     }
 
     /// Opens the published file of `root`. `fingerprint` is from the time of publishing. Blocks on the disk.
-    pub fn open_source(
+    pub(crate) fn open_source(
         &self,
         path: &Path,
         root: &Root,
@@ -104,7 +104,7 @@ impl Outboards {
     }
 
     /// Saves the manifest of a published collection, so that the node can serve it.
-    pub fn keep_manifest(&self, manifest: &[u8]) -> Result<(), ContentError> {
+    pub(crate) fn keep_manifest(&self, manifest: &[u8]) -> Result<(), ContentError> {
         let path = self.save_manifest(manifest)?;
         hash_file(&path, self, &mut |_| ControlFlow::Continue(())).map(drop)
     }
@@ -120,7 +120,7 @@ impl Outboards {
     }
 
     /// Reads the manifest of a collection that the node on `data_dir` has published or downloaded.
-    pub fn read_manifest(data_dir: &Path, root: &Root) -> Option<Manifest> {
+    pub(crate) fn read_manifest(data_dir: &Path, root: &Root) -> Option<Manifest> {
         let outboards = Self::inside(data_dir);
         let bytes = fs::read(outboards.manifest_path(root)).ok()?;
         if blake3::hash(&bytes).as_bytes() != root {
@@ -130,7 +130,7 @@ impl Outboards {
     }
 
     /// Opens a saved manifest.
-    pub fn open_manifest(&self, root: &Root, len: u64) -> Result<Arc<dyn Content>, ContentError> {
+    pub(crate) fn open_manifest(&self, root: &Root, len: u64) -> Result<Arc<dyn Content>, ContentError> {
         self.open_source(&self.manifest_path(root), root, Fingerprint { len, mtime_ns: 0 })
     }
 
@@ -150,7 +150,7 @@ impl Outboards {
     }
 
     /// Deletes the tree, the manifest and the thumbnail of `root`, if any.
-    pub fn remove(&self, root: &Root) -> Result<(), ContentError> {
+    pub(crate) fn remove(&self, root: &Root) -> Result<(), ContentError> {
         for path in [self.path(root), self.manifest_path(root), self.thumbnail_path(root)] {
             match delete_file(&path, Proof::Scratch) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -163,7 +163,7 @@ impl Outboards {
     }
 
     /// Deletes all trees that `keep` rejects, and temporary files left by a crash. Returns the number of deleted files.
-    pub fn retain(&self, keep: impl Fn(&Root) -> bool) -> Result<usize, ContentError> {
+    pub(crate) fn retain(&self, keep: impl Fn(&Root) -> bool) -> Result<usize, ContentError> {
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
             entries => entries.map_err(|e| ContentError::read("list", &self.dir, e))?,
@@ -194,7 +194,7 @@ impl Outboards {
 
 /// A hashed file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hashed {
+pub(crate) struct Hashed {
     /// Root of its tree.
     pub root: Root,
     /// Length in bytes.
@@ -209,7 +209,7 @@ pub struct Hashed {
 
 /// Hashes a file in one pass. If the file needs a hash tree, it is saved in `outboards`. `progress` gets the bytes read
 /// so far, and may stop the work.
-pub fn hash_file(
+pub(crate) fn hash_file(
     path: &Path,
     outboards: &Outboards,
     progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
@@ -384,7 +384,7 @@ impl<R: Read> Read for Counting<'_, R> {
 struct Stopped;
 
 /// Checks that a file matches `root`, and `len` if given.
-pub fn verify_file(
+pub(crate) fn verify_file(
     path: &Path,
     root: &Root,
     len: Option<u64>,

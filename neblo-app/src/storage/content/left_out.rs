@@ -9,7 +9,7 @@ use crate::formats::names::is_deceptive;
 
 /// The reason why a file or folder is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
+pub(crate) enum Reason {
     /// It holds keys or passwords.
     Secret,
     /// Its name starts with a dot.
@@ -42,7 +42,7 @@ const MAX_EXAMPLES: usize = 3;
 
 /// Files and folders left out, by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LeftOut(BTreeMap<Cause, Group>);
+pub(crate) struct LeftOut(BTreeMap<Cause, Group>);
 
 /// [`Reason`] is frozen, so further reasons go here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +61,7 @@ struct Group {
 
 impl LeftOut {
     /// Records one more.
-    pub fn add(&mut self, reason: Reason, path: &Path) {
+    pub(crate) fn add(&mut self, reason: Reason, path: &Path) {
         self.add_with(Cause::Reason(reason), path);
     }
 
@@ -86,17 +86,12 @@ impl LeftOut {
     }
 
     /// The number left out for this reason.
-    pub fn count(&self, reason: Reason) -> usize {
+    pub(crate) fn count(&self, reason: Reason) -> usize {
         self.0.get(&Cause::Reason(reason)).map_or(0, |group| group.count)
     }
 
-    /// Whether nothing was left out.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// One sentence for each reason, with the way to publish those files anyway. Paths are relative to `folder`.
-    pub fn sentences(&self, folder: &Path) -> Vec<String> {
+    pub(crate) fn sentences(&self, folder: &Path) -> Vec<String> {
         let name = folder.file_name().unwrap_or(folder.as_os_str()).display();
         let sentence = |(cause, group): (&Cause, &Group)| {
             let relative = |path: &PathBuf| {

@@ -12,26 +12,25 @@ use crate::formats::{
 };
 
 /// Longest manifest in bytes.
-pub const MAX_MANIFEST: usize = 32 << 20;
+pub(crate) const MAX_MANIFEST: usize = 32 << 20;
 
 /// Most folders that a download may create. A publisher lists at most as many entries.
 const MAX_FOLDERS: usize = 10 * MAX_FILES;
 
 /// The files of a collection, sorted by path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Manifest {
+pub(crate) struct Manifest {
     #[serde(rename = "v")]
     version: u8,
     #[serde(rename = "f", deserialize_with = "read_list")]
     files: Vec<ManifestEntry>,
-    /// Nodes of version 0.1 ignore this field and create no empty folders.
     #[serde(rename = "d", default, skip_serializing_if = "Vec::is_empty", deserialize_with = "read_list")]
     empty_folders: Vec<String>,
 }
 
 /// One file of a collection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ManifestEntry {
+pub(crate) struct ManifestEntry {
     /// Relative path, with `/` between its parts.
     #[serde(rename = "p")]
     pub path: String,
@@ -45,7 +44,7 @@ pub struct ManifestEntry {
 
 /// The reason why a manifest is invalid.
 #[derive(Debug, thiserror::Error)]
-pub enum ManifestError {
+pub(crate) enum ManifestError {
     /// Not a valid encoding, or too long.
     #[error("bad manifest: {0}")]
     Cbor(#[from] CborError),
@@ -79,7 +78,7 @@ pub enum ManifestError {
 
 impl Manifest {
     /// Creates a manifest from files in any order.
-    pub fn new(mut files: Vec<ManifestEntry>) -> Result<Self, ManifestError> {
+    pub(crate) fn new(mut files: Vec<ManifestEntry>) -> Result<Self, ManifestError> {
         files.sort_by(|a, b| a.path.cmp(&b.path));
         let manifest = Self { version: 1, files, empty_folders: Vec::new() };
         manifest.check()?;
@@ -87,7 +86,7 @@ impl Manifest {
     }
 
     /// Adds relative paths of empty folders, in any order.
-    pub fn with_empty_folders(self, mut empty_folders: Vec<String>) -> Result<Self, ManifestError> {
+    pub(crate) fn with_empty_folders(self, mut empty_folders: Vec<String>) -> Result<Self, ManifestError> {
         empty_folders.sort();
         let manifest = Self { empty_folders, ..self };
         manifest.check()?;
@@ -95,7 +94,7 @@ impl Manifest {
     }
 
     /// The files, sorted by path.
-    pub fn files(&self) -> &[ManifestEntry] {
+    pub(crate) fn files(&self) -> &[ManifestEntry] {
         &self.files
     }
 
@@ -105,22 +104,22 @@ impl Manifest {
     }
 
     /// Relative paths of empty folders, sorted.
-    pub fn empty_folders(&self) -> &[String] {
+    pub(crate) fn empty_folders(&self) -> &[String] {
         &self.empty_folders
     }
 
     /// Total size of all files.
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.files.iter().fold(0, |sum, file| sum.saturating_add(file.len))
     }
 
     /// Encodes the manifest. Equal collections have equal bytes, and so the same root.
-    pub fn encode(&self) -> Result<Vec<u8>, ManifestError> {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, ManifestError> {
         Ok(cbor::encode(self, MAX_MANIFEST)?)
     }
 
     /// Decodes and checks an untrusted manifest.
-    pub fn decode(bytes: &[u8]) -> Result<Self, ManifestError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ManifestError> {
         let manifest: Self = cbor::decode(bytes, MAX_MANIFEST)?;
         manifest.check()?;
         Ok(manifest)
@@ -165,7 +164,7 @@ impl Manifest {
     }
 
     /// Number of folders that a download creates.
-    pub fn folders(&self) -> usize {
+    pub(crate) fn folders(&self) -> usize {
         self.count_folders(MAX_FOLDERS).unwrap_or(MAX_FOLDERS)
     }
 

@@ -29,43 +29,43 @@ mod sparse;
 mod stamp;
 mod stream;
 
-pub use attributes::{Attributes, MAX_ATTRIBUTES};
+pub(crate) use attributes::{Attributes, MAX_ATTRIBUTES};
 pub(crate) use collection::KnownFiles;
-pub use collection::{Collection, CollectionError, CollectionFile, Extras, HashedCollection, MAX_FILES, walk};
-pub use error::ContentError;
+pub(crate) use collection::{Collection, CollectionError, Extras, HashedCollection, MAX_FILES, walk};
+pub(crate) use error::ContentError;
 pub(crate) use folder_file::{FolderFile, open_folder_file, open_readable_file};
 pub(crate) use growing::GrowingFile;
 pub(crate) use hash::find_root;
-pub use hash::{Hashed, Outboards, hash_file, verify_file};
+pub(crate) use hash::{Hashed, Outboards, hash_file, verify_file};
 use hash::{IN_MEMORY, hash_with};
 pub(crate) use left_out::Foreign;
-pub use left_out::{LeftOut, Reason};
+pub(crate) use left_out::{LeftOut, Reason};
 pub(crate) use litter::is_litter;
-pub use manifest::{MAX_MANIFEST, Manifest, ManifestEntry, ManifestError};
+pub(crate) use manifest::{MAX_MANIFEST, Manifest, ManifestEntry, ManifestError};
 pub(crate) use packed::{ZeroGroups, remove_zeros, restore_zeros};
-pub use part::{PartError, PartFile, part_file, part_folder, through_links};
+pub(crate) use part::{PartError, PartFile, part_file, part_folder, through_links};
 pub(crate) use part::{PartialData, check_space, is_partial, list_parts};
 pub(crate) use pieces::consume;
 use positioned::Positioned;
-pub use ranges::Ranges;
+pub(crate) use ranges::Ranges;
 pub(crate) use sample::Sample;
-pub use secret::{find_secret, find_secret_folder, find_secret_place};
+pub(crate) use secret::{find_secret, find_secret_folder, find_secret_place};
 pub(crate) use slice::measure_slice;
-pub use slice::{MemoryTarget, Sink, SliceError, max_slice_len};
-pub use small::{MAX_SMALL, SmallFile};
-pub use source::{Content, Fingerprint, MemoryContent, SourceFile};
+pub(crate) use slice::{MemoryTarget, Sink, SliceError, max_slice_len};
+pub(crate) use small::{MAX_SMALL, SmallFile};
+pub(crate) use source::{Content, Fingerprint, MemoryContent, SourceFile};
 pub(crate) use sparse::write_sparse;
 pub(crate) use stamp::Stamp;
-pub use stream::OrderedTarget;
+pub(crate) use stream::OrderedTarget;
 
-pub use crate::formats::root::{MAX_CONTENT_LEN, Root};
+pub(crate) use crate::formats::root::{MAX_CONTENT_LEN, Root};
 use bao_tree::{BaoTree, BlockSize, ChunkNum, ChunkRanges};
 use std::ops::Range;
 
 /// Smallest unit of verification.
-pub const GROUP: u64 = 16 * 1024;
+pub(crate) const GROUP: u64 = 16 * 1024;
 /// Longest range of one slice.
-pub const MAX_WINDOW: u64 = 2 * 1024 * 1024;
+pub(crate) const MAX_WINDOW: u64 = 2 * 1024 * 1024;
 
 const BLOCK: BlockSize = BlockSize::from_chunk_log(4);
 
@@ -74,12 +74,12 @@ fn tree(len: u64) -> BaoTree {
 }
 
 /// Root of empty content.
-pub fn empty_root() -> Root {
+pub(crate) fn empty_root() -> Root {
     *blake3::hash(&[]).as_bytes()
 }
 
 /// Whether `range` is a valid request for content of `len` bytes: whole groups, not empty, at most [`MAX_WINDOW`].
-pub fn is_window(range: &Range<u64>, len: u64) -> bool {
+pub(crate) fn is_window(range: &Range<u64>, len: u64) -> bool {
     range.start < range.end
         && range.end <= len
         && len <= MAX_CONTENT_LEN

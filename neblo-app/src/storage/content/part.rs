@@ -40,9 +40,9 @@ use crate::{
     },
 };
 
-pub use error::PartError;
+pub(crate) use error::PartError;
 pub(crate) use names::{is_partial, list_parts};
-pub use names::{part_file, part_folder, through_links};
+pub(crate) use names::{part_file, part_folder, through_links};
 pub(crate) use partial_data::PartialData;
 
 /// Longest ranges file accepted.
@@ -54,7 +54,7 @@ const SAVE_AFTER: Duration = Duration::from_secs(3);
 
 /// An unfinished download.
 #[derive(Debug)]
-pub struct PartFile {
+pub(crate) struct PartFile {
     destination: PathBuf,
     part_path: PathBuf,
     ranges_path: PathBuf,
@@ -97,7 +97,7 @@ impl PartFile {
     /// Starts a download to `destination`, or resumes an earlier one.
     ///
     /// An existing destination is an error unless `overwrite` is set. It stays unchanged until [`PartFile::finish`].
-    pub fn open(destination: &Path, root: Root, len: u64, overwrite: bool) -> Result<Self, PartError> {
+    pub(crate) fn open(destination: &Path, root: Root, len: u64, overwrite: bool) -> Result<Self, PartError> {
         if len > MAX_CONTENT_LEN {
             return Err(PartError::TooLarge { len, max: MAX_CONTENT_LEN });
         }
@@ -150,7 +150,7 @@ impl PartFile {
     }
 
     /// Path of the partial data.
-    pub fn part_path(&self) -> &Path {
+    pub(crate) fn part_path(&self) -> &Path {
         &self.part_path
     }
 
@@ -159,18 +159,13 @@ impl PartFile {
         self.file.try_clone()
     }
 
-    /// Path of the finished file.
-    pub fn destination(&self) -> &Path {
-        &self.destination
-    }
-
     /// Sets the attributes that the finished file will get.
-    pub fn set_described(&self, attributes: Attributes) {
+    pub(crate) fn set_described(&self, attributes: Attributes) {
         self.state().attributes = Some(attributes);
     }
 
     /// Number of bytes that an earlier run left of a download to `destination`.
-    pub fn find_kept(destination: &Path, root: &Root, len: u64) -> u64 {
+    pub(crate) fn find_kept(destination: &Path, root: &Root, len: u64) -> u64 {
         let kept = || {
             let (part, ranges) = names::part_and_ranges(destination, root).ok()?;
             let part_len = fs::metadata(&part).ok()?.len();
@@ -180,12 +175,13 @@ impl PartFile {
     }
 
     /// Whether it resumed an earlier download.
-    pub fn is_resumed(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_resumed(&self) -> bool {
         self.resumed
     }
 
     /// The missing ranges, in order.
-    pub fn missing_ranges(&self) -> Vec<Range<u64>> {
+    pub(crate) fn missing_ranges(&self) -> Vec<Range<u64>> {
         self.state().present.missing(self.len)
     }
 
@@ -194,7 +190,7 @@ impl PartFile {
     /// All bytes were verified before they were written. Those of an earlier run are verified again, because another
     /// program may have changed the file since. It takes `&self`, so a failure such as an existing destination loses
     /// nothing.
-    pub fn finish(&self, overwrite: bool) -> Result<PathBuf, PartError> {
+    pub(crate) fn finish(&self, overwrite: bool) -> Result<PathBuf, PartError> {
         let missing =
             self.missing_ranges().iter().fold(0u64, |sum, r| sum.saturating_add(r.end.saturating_sub(r.start)));
         if missing > 0 {
@@ -247,7 +243,7 @@ impl PartFile {
     }
 
     /// Deletes the files of a download without data. A download with data stays.
-    pub fn remove_if_empty(&self) {
+    pub(crate) fn remove_if_empty(&self) {
         let state = self.state();
         if state.present.total() > 0 || self.check_place(&self.part_path).is_err() {
             return;
@@ -256,7 +252,7 @@ impl PartFile {
     }
 
     /// Abandons the download of `root` to `destination` and deletes its data, even if the disk is full. Data of other content stays.
-    pub fn remove(destination: &Path, root: &Root) -> Result<(), PartError> {
+    pub(crate) fn remove(destination: &Path, root: &Root) -> Result<(), PartError> {
         let (part, ranges) = names::part_and_ranges(destination, root)?;
         let is_other = || Ok::<_, PartError>(read_progress(&ranges)?.is_some_and(|progress| progress.root != *root));
         if is_other()? {

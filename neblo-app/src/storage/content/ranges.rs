@@ -11,16 +11,16 @@ const MAX_RANGES: usize = 65_536;
 
 /// A set of byte positions, stored as sorted ranges that neither overlap nor touch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ranges(Vec<(u64, u64)>);
+pub(crate) struct Ranges(Vec<(u64, u64)>);
 
 impl Ranges {
     /// An empty set.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// Adds a range.
-    pub fn insert(&mut self, range: Range<u64>) {
+    pub(crate) fn insert(&mut self, range: Range<u64>) {
         if range.start >= range.end {
             return;
         }
@@ -34,7 +34,7 @@ impl Ranges {
     }
 
     /// Number of bytes in the set.
-    pub fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.0.iter().fold(0, |sum, r| sum.saturating_add(r.1.saturating_sub(r.0)))
     }
 
@@ -43,13 +43,8 @@ impl Ranges {
         self.0.last().map_or(0, |last| last.1)
     }
 
-    /// Whether every byte of `range` is in the set.
-    pub fn contains(&self, range: &Range<u64>) -> bool {
-        range.start >= range.end || self.0.iter().any(|r| r.0 <= range.start && range.end <= r.1)
-    }
-
     /// The ranges between 0 and `len` that are not in the set, in order.
-    pub fn missing(&self, len: u64) -> Vec<Range<u64>> {
+    pub(crate) fn missing(&self, len: u64) -> Vec<Range<u64>> {
         let mut missing = Vec::new();
         let mut at = 0;
         for &(start, end) in &self.0 {
@@ -65,7 +60,8 @@ impl Ranges {
     }
 
     /// The ranges, in order.
-    pub fn iter(&self) -> impl Iterator<Item = Range<u64>> + '_ {
+    #[cfg(test)]
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Range<u64>> + '_ {
         self.0.iter().map(|r| r.0..r.1)
     }
 

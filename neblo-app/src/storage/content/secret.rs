@@ -169,7 +169,7 @@ const NODE_NAMES: [&str; 11] = [
 ];
 
 /// Describes the secrets in a folder, judged by its path or files.
-pub fn find_secret_folder(path: &Path) -> Option<&'static str> {
+pub(crate) fn find_secret_folder(path: &Path) -> Option<&'static str> {
     if is_node_folder(path) {
         return Some("the data directory of a NEBLO node, with its keys");
     }
@@ -186,7 +186,7 @@ fn is_node_folder(path: &Path) -> bool {
 }
 
 /// Finds the folder with secrets that `path` is or lies in, and describes them.
-pub fn find_secret_place(path: &Path) -> Option<(&Path, &'static str)> {
+pub(crate) fn find_secret_place(path: &Path) -> Option<(&Path, &'static str)> {
     path.ancestors().find_map(|folder| {
         let what = find_secret_folder(folder)?;
         let first = path.strip_prefix(folder).ok()?.iter().next().map(|name| name.to_string_lossy());
@@ -202,7 +202,7 @@ pub fn find_secret_place(path: &Path) -> Option<(&Path, &'static str)> {
 }
 
 /// Describes the secrets in a file, judged by its name or its first bytes, `beginning`.
-pub fn find_secret(path: &Path, beginning: &[u8]) -> Option<&'static str> {
+pub(crate) fn find_secret(path: &Path, beginning: &[u8]) -> Option<&'static str> {
     let name = path.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
     let by_name = look_up(NAMES, &name).or_else(|| look_up(EXTENSIONS, extension));

@@ -12,7 +12,7 @@ use super::{Attributes, GROUP, PartError, Ranges, Root, chunks, is_window, tree}
 
 /// The reason why a slice is invalid. None of its data is kept.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum SliceError {
+pub(crate) enum SliceError {
     /// The data does not match the root.
     #[error("the data at byte {at} does not match the root")]
     Mismatch {
@@ -33,7 +33,7 @@ pub enum SliceError {
 }
 
 /// Longest slice for a window of `window` bytes.
-pub fn max_slice_len(window: u64) -> u64 {
+pub(crate) fn max_slice_len(window: u64) -> u64 {
     // It has one pair of hashes for each group, and on both sides the path to the root, at most 64 levels.
     let pairs = window.div_ceil(GROUP).saturating_add(2 * 64);
     window.saturating_add(pairs.saturating_mul(64))
@@ -93,15 +93,11 @@ fn convert_error(error: DecodeError) -> SliceError {
 }
 
 /// A destination for verified content. Methods may block on the disk.
-pub trait Sink: Send + Sync + 'static {
+pub(crate) trait Sink: Send + Sync + 'static {
     /// Root of the wanted content.
     fn root(&self) -> Root;
     /// Its length.
     fn len(&self) -> u64;
-    /// Whether it has no bytes at all.
-    fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
     /// The missing ranges, in order.
     fn missing(&self) -> Vec<Range<u64>>;
     /// Number of bytes received.
@@ -126,7 +122,7 @@ pub trait Sink: Send + Sync + 'static {
 
 /// Collects content in memory, such as a manifest. It takes no memory before the first bytes arrive.
 #[derive(Debug)]
-pub struct MemoryTarget {
+pub(crate) struct MemoryTarget {
     root: Root,
     len: u64,
     state: Mutex<State>,
@@ -141,7 +137,7 @@ struct State {
 
 impl MemoryTarget {
     /// Creates a target for `len` bytes, at most `max`.
-    pub fn new(root: Root, len: u64, max: usize) -> Result<Self, PartError> {
+    pub(crate) fn new(root: Root, len: u64, max: usize) -> Result<Self, PartError> {
         if len > max as u64 {
             return Err(PartError::TooLarge { len, max: max as u64 });
         }
@@ -152,13 +148,13 @@ impl MemoryTarget {
     }
 
     /// Takes the content if it is complete.
-    pub fn take(&self) -> Option<Vec<u8>> {
+    pub(crate) fn take(&self) -> Option<Vec<u8>> {
         let mut state = self.state();
         state.present.missing(self.len).is_empty().then(|| std::mem::take(&mut state.buffer))
     }
 
-    /// Attributes that the publisher sent for the listed files. Nodes of version 0.1 send none.
-    pub fn attributes(&self) -> Vec<Attributes> {
+    /// Attributes that the publisher sent for the listed files.
+    pub(crate) fn attributes(&self) -> Vec<Attributes> {
         self.attributes.lock().take().unwrap_or_default()
     }
 
@@ -316,12 +312,12 @@ mod tests {
     fn a_target_tells_what_it_wants_and_what_it_has() {
         let content = MemoryContent::new(bytes(40_000));
         let target = MemoryTarget::new(content.root(), 40_000, 40_000).unwrap();
-        assert_eq!((target.root(), target.len(), target.is_empty()), (content.root(), 40_000, false));
+        assert_eq!((target.root(), target.len()), (content.root(), 40_000));
         let mut slice = Vec::new();
         content.encode(16_384..32_768, &mut slice).unwrap();
         target.write_slice(16_384..32_768, &slice).unwrap();
         assert_eq!((target.missing(), target.present()), (vec![0..16_384, 32_768..40_000], 16_384));
-        assert!(MemoryTarget::new(crate::storage::content::empty_root(), 0, 0).unwrap().is_empty());
+        assert_eq!(MemoryTarget::new(crate::storage::content::empty_root(), 0, 0).unwrap().len(), 0);
     }
 
     #[test]

@@ -16,11 +16,11 @@ use super::{Attributes, MemoryTarget, PartError, Root, Sink, write_sparse};
 use crate::storage::deletion::{Proof, delete_file};
 
 /// Longest small file.
-pub const MAX_SMALL: u64 = 1 << 20;
+pub(crate) const MAX_SMALL: u64 = 1 << 20;
 
 /// A small file being downloaded.
 #[derive(Debug)]
-pub struct SmallFile {
+pub(crate) struct SmallFile {
     path: PathBuf,
     attributes: Attributes,
     content: MemoryTarget,
@@ -28,7 +28,7 @@ pub struct SmallFile {
 
 impl SmallFile {
     /// Downloads at most [`MAX_SMALL`] bytes to `path`. An empty file is created at once. Blocks on the disk.
-    pub fn new(path: PathBuf, root: Root, len: u64, attributes: Attributes) -> Result<Self, PartError> {
+    pub(crate) fn new(path: PathBuf, root: Root, len: u64, attributes: Attributes) -> Result<Self, PartError> {
         let content = MemoryTarget::new(root, len, usize::try_from(MAX_SMALL).unwrap_or(usize::MAX))?;
         let file = Self { path, attributes, content };
         if len == 0 {

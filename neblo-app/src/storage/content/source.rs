@@ -16,15 +16,11 @@ use bao_tree::io::{
 use super::{BLOCK, ContentError, IN_MEMORY, Positioned, Root, chunks, is_window, tree};
 
 /// Content that can be served in slices. Methods may block on the disk.
-pub trait Content: Send + Sync + 'static {
+pub(crate) trait Content: Send + Sync + 'static {
     /// Its root.
     fn root(&self) -> Root;
     /// Its length in bytes.
     fn len(&self) -> u64;
-    /// Whether it has no bytes at all.
-    fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
     /// Appends the slice of `range` to `out`. `Ok` means that all its bytes match the root.
     fn encode(&self, range: Range<u64>, out: &mut Vec<u8>) -> Result<(), ContentError>;
 }
@@ -32,7 +28,7 @@ pub trait Content: Send + Sync + 'static {
 /// Detects unchanged files without reading them. A file with a new date may still have the same bytes, so the node reads
 /// it. Inode numbers are ignored, because some file systems change them with each mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fingerprint {
+pub(crate) struct Fingerprint {
     /// Length in bytes.
     pub len: u64,
     /// Time of the last change, in nanoseconds since 1970.
@@ -41,7 +37,7 @@ pub struct Fingerprint {
 
 impl Fingerprint {
     /// Reads the fingerprint from file metadata.
-    pub fn of(metadata: &Metadata) -> Self {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
         Self { len: metadata.len(), mtime_ns: mtime_ns(metadata) }
     }
 }
@@ -56,7 +52,7 @@ fn mtime_ns(metadata: &Metadata) -> i64 {
 
 /// A published file, served from its original place.
 #[derive(Debug)]
-pub struct SourceFile {
+pub(crate) struct SourceFile {
     path: PathBuf,
     file: File,
     fingerprint: Fingerprint,
@@ -68,7 +64,12 @@ impl SourceFile {
     /// Opens `path`, which had `fingerprint` when it was published as `root`. `outboard` is the file with its hash
     /// tree; a short file needs none. Each slice is verified against that tree, so a file with a new date can still be
     /// served.
-    pub fn open(path: &Path, root: &Root, fingerprint: Fingerprint, outboard: &Path) -> Result<Self, ContentError> {
+    pub(crate) fn open(
+        path: &Path,
+        root: &Root,
+        fingerprint: Fingerprint,
+        outboard: &Path,
+    ) -> Result<Self, ContentError> {
         check_length(path, fingerprint.len)?;
         let file = File::open(path).map_err(|e| gone(path, e))?;
         let hashes = match File::open(outboard) {
@@ -86,17 +87,6 @@ impl SourceFile {
             outboard_path: outboard.to_owned(),
             outboard: PostOrderOutboard { root: (*root).into(), tree: tree(fingerprint.len), data: Positioned(hashes) },
         })
-    }
-
-    /// Checks that the file still has its length and date.
-    #[deprecated(note = "`Content::encode` verifies the bytes themselves")]
-    pub fn check_unchanged(&self) -> Result<(), ContentError> {
-        check_length(&self.path, self.fingerprint.len)?;
-        let metadata = std::fs::metadata(&self.path).map_err(|e| gone(&self.path, e))?;
-        if Fingerprint::of(&metadata) != self.fingerprint {
-            return Err(ContentError::changed(&self.path, "it has another date"));
-        }
-        Ok(())
     }
 }
 
@@ -153,14 +143,14 @@ impl Content for SourceFile {
 
 /// Content in memory, such as a manifest.
 #[derive(Debug)]
-pub struct MemoryContent {
+pub(crate) struct MemoryContent {
     data: Vec<u8>,
     outboard: PostOrderMemOutboard,
 }
 
 impl MemoryContent {
     /// Creates content from `data` and hashes it.
-    pub fn new(data: Vec<u8>) -> Self {
+    pub(crate) fn new(data: Vec<u8>) -> Self {
         let outboard = PostOrderMemOutboard::create(&data, BLOCK);
         Self { data, outboard }
     }

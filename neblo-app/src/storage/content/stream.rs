@@ -9,7 +9,7 @@ use super::{MAX_CONTENT_LEN, PartError, Root, Sink, empty_root, slice};
 
 /// Passes verified bytes to a reader. A slow reader slows the download, because the next bytes wait for room.
 #[derive(Debug)]
-pub struct OrderedTarget {
+pub(crate) struct OrderedTarget {
     root: Root,
     len: u64,
     at: Mutex<u64>,
@@ -19,7 +19,7 @@ pub struct OrderedTarget {
 
 impl OrderedTarget {
     /// Passes `len` bytes to `reader`, one window at a time.
-    pub fn new(root: Root, len: u64, reader: mpsc::Sender<Vec<u8>>) -> Result<Self, PartError> {
+    pub(crate) fn new(root: Root, len: u64, reader: mpsc::Sender<Vec<u8>>) -> Result<Self, PartError> {
         if len > MAX_CONTENT_LEN {
             return Err(PartError::TooLarge { len, max: MAX_CONTENT_LEN });
         }

@@ -14,7 +14,6 @@ mod matcher;
 mod revocations;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -39,51 +38,25 @@ pub(crate) use revocations::Changes;
 /// Searches that may wait. Further ones are refused.
 const QUEUE: usize = 256;
 /// Most rows in one answer.
-pub const MAX_RESULTS: usize = 1000;
+pub(crate) const MAX_RESULTS: usize = 1000;
 
-/// The reason why the index cannot answer. It reports only the first, the third and the fourth.
+/// The reason why the index cannot answer.
 #[derive(Debug, thiserror::Error)]
-pub enum IndexError {
+pub(crate) enum IndexError {
     /// Too many searches are waiting.
     #[error("too many searches are waiting; ask again in a moment")]
     Busy,
-    /// The search took too long.
-    #[error("the search took more than 20 ms; make it more specific")]
-    TooSlow,
     /// The query exceeds its limits.
     #[error(transparent)]
     Query(#[from] QueryError),
     /// The index has been closed.
     #[error("the index is closed; the node is stopping")]
     Closed,
-    /// SQLite failed.
-    #[error("the index failed: {0}; restart the node to rebuild it")]
-    Database(#[from] rusqlite::Error),
-    /// The thread did not start.
-    #[error("the index could not be started: {0}")]
-    Thread(std::io::Error),
-    /// An old index file cannot be removed.
-    #[error("the old index {} cannot be removed: {source}; remove it by hand", path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// Error from the system.
-        source: std::io::Error,
-    },
-}
-
-/// Place of the index.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Location {
-    /// In memory, with about 300 bytes for each publication.
-    Memory,
-    /// In memory too. The index is small enough, so it writes no file.
-    File(PathBuf),
 }
 
 /// The rows of a leader. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Index(Arc<Shared>);
+pub(crate) struct Index(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -95,22 +68,22 @@ struct Shared {
 
 impl Index {
     /// Starts an empty index.
-    pub fn open(_: &Location) -> Result<Self, IndexError> {
-        Ok(Self(Arc::new(Shared { rows: RwLock::default(), queue: Semaphore::new(QUEUE), turn: Default::default() })))
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Shared { rows: RwLock::default(), queue: Semaphore::new(QUEUE), turn: Default::default() }))
     }
 
     /// Adds a row, or replaces the row with this number.
-    pub async fn add(&self, row: u64, metadata: Metadata) -> Result<(), IndexError> {
+    pub(crate) async fn add(&self, row: u64, metadata: Metadata) -> Result<(), IndexError> {
         self.change(|rows| drop(rows.insert(row, Entry::new(&metadata)))).await
     }
 
     /// Removes a row if it exists.
-    pub async fn remove(&self, row: u64) -> Result<(), IndexError> {
+    pub(crate) async fn remove(&self, row: u64) -> Result<(), IndexError> {
         self.change(|rows| drop(rows.remove(&row))).await
     }
 
     /// Removes all rows.
-    pub async fn clear(&self) -> Result<(), IndexError> {
+    pub(crate) async fn clear(&self) -> Result<(), IndexError> {
         self.change(BTreeMap::clear).await
     }
 
@@ -124,7 +97,7 @@ impl Index {
     ///
     /// Equal searches find equal rows. Only rows of one root are drawn: anybody can announce a root, and nobody should hide its other
     /// publishers.
-    pub async fn search(&self, query: Query, limit: usize) -> Result<Vec<u64>, IndexError> {
+    pub(crate) async fn search(&self, query: Query, limit: usize) -> Result<Vec<u64>, IndexError> {
         query.check()?;
         // Searches come from the network, so they fail at once when the queue is full.
         let _place = self.0.queue.try_acquire().map_err(|_| IndexError::Busy)?;

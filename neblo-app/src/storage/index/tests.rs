@@ -22,7 +22,7 @@ fn file(name: &str, size: u64, tags: &[(&str, &str)]) -> Metadata {
 }
 
 async fn filled() -> Index {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     let files = [
         file("holiday_photo-2024.jpg", 1_000, &[("place", "Zürich See")]),
         file("Report on mixes.PDF", 5_000_000, &[("author", "David Chaum")]),
@@ -66,7 +66,7 @@ async fn file_names_are_found_by_their_words() {
 
 #[tokio::test]
 async fn a_name_is_found_in_each_spelling_of_it() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     let names = ["Müller Straße.txt", "Mueller cafe\u{301}.txt", "ｈｏｌｉｄａｙ　Łódź.txt"];
     for (row, name) in (1..).zip(names) {
         index.add(row, file(name, row, &[("Stra\u{df}e", "Zu\u{308}rich")])).await.unwrap();
@@ -92,7 +92,7 @@ async fn a_name_is_found_in_each_spelling_of_it() {
 
 #[tokio::test]
 async fn joined_and_parted_words_find_each_other() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     let names = [
         "Spider-Man.mkv",
         "Spiderman 2.mkv",
@@ -125,7 +125,7 @@ async fn joined_and_parted_words_find_each_other() {
 
 #[tokio::test]
 async fn an_emoji_alone_finds_names() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     for (row, name) in (1..).zip(["\u{1f389} party \u{1f44d}\u{1f3fd}.mp4", "party.mp4", "\u{f7}.flac"]) {
         index.add(row, file(name, row, &[("mood", "\u{2764}\u{fe0f}")])).await.unwrap();
     }
@@ -145,7 +145,7 @@ async fn an_emoji_alone_finds_names() {
 
 #[tokio::test]
 async fn a_part_of_a_name_is_found_in_scripts_without_spaces() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     let names = [
         ("东京旅行照片2024.txt", &["旅行", "2024", "照片2024"][..]),
         ("千と千尋の神隠し.txt", &["千尋", "神隠*"]),
@@ -200,7 +200,7 @@ async fn conditions_combine() {
 
 #[tokio::test]
 async fn a_type_is_found_under_each_of_its_names() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     for (row, name) in (1..).zip(["a.jpg", "b.jpeg", "c.mkv", "d.flac"]) {
         index.add(row, file(name, row, &[])).await.unwrap();
     }
@@ -236,7 +236,7 @@ async fn rows_are_replaced_and_removed() {
 
 #[tokio::test]
 async fn no_more_rows_than_asked_for() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     for row in 0..20 {
         index.add(row, file(&format!("same {row}.txt"), row, &[])).await.unwrap();
     }
@@ -249,7 +249,7 @@ async fn no_more_rows_than_asked_for() {
 
 #[tokio::test]
 async fn each_publisher_of_a_root_has_its_turn() {
-    let index = Index::open(&Location::Memory).unwrap();
+    let index = Index::new();
     for row in 0..20 {
         index.add(row, file("same.txt", 7, &[])).await.unwrap();
     }

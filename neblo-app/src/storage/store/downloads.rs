@@ -13,14 +13,14 @@ use crate::{
 };
 
 /// Most downloads in the list. The oldest finished ones are removed first.
-pub const MAX_DOWNLOADS: usize = 1000;
+pub(crate) const MAX_DOWNLOADS: usize = 1000;
 
 /// Number of a download, never reused.
-pub type DownloadId = i64;
+pub(crate) type DownloadId = i64;
 
 /// A new download.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewDownload {
+pub(crate) struct NewDownload {
     /// The requested link or root.
     pub target: Target,
     /// Path of the finished file or folder.
@@ -39,7 +39,7 @@ pub struct NewDownload {
 
 /// A download.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Download {
+pub(crate) struct Download {
     /// Its number.
     pub id: DownloadId,
     /// The requested link or root, as text.
@@ -74,7 +74,7 @@ pub struct Download {
 
 /// State of a download.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DownloadState {
+pub(crate) enum DownloadState {
     /// Running, or resumed after a restart.
     Active,
     /// Complete, under its final name.
@@ -111,7 +111,7 @@ const COLUMNS: &str = "id, target, root, destination, part, size, present, overw
 
 impl Store {
     /// Adds a download. An unfinished one with the same root and destination becomes active again.
-    pub fn add_download(&self, new: &NewDownload) -> Result<DownloadId, StoreError> {
+    pub(crate) fn add_download(&self, new: &NewDownload) -> Result<DownloadId, StoreError> {
         let root = new.target.root();
         // After a restart, the download itself is in the list.
         let others: i64 = self.read(|db| {
@@ -173,19 +173,19 @@ impl Store {
     }
 
     /// Saves the number of bytes received. A power cut may undo this.
-    pub fn set_download_present(&self, id: DownloadId, present: u64) -> Result<(), StoreError> {
+    pub(crate) fn set_download_present(&self, id: DownloadId, present: u64) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET present = ?, updated = ? WHERE id = ?";
         self.write_lazily(|tx| tx.execute(sql, params![present.cast_signed(), self.unix_now(), id])).map(drop)
     }
 
     /// Allows a download to continue with fewer than four subgroup members.
-    pub fn allow_weak_download(&self, id: DownloadId) -> Result<(), StoreError> {
+    pub(crate) fn allow_weak_download(&self, id: DownloadId) -> Result<(), StoreError> {
         self.execute("UPDATE downloads SET allow_weak = 1 WHERE id = ?", [id]).map(drop)
     }
 
     /// Saves the total size and the [overhead](Download::overhead). For a folder they are known only after its manifest has
     /// arrived. A power cut may undo this.
-    pub fn set_download_size(&self, id: DownloadId, size: u64, overhead: u64) -> Result<(), StoreError> {
+    pub(crate) fn set_download_size(&self, id: DownloadId, size: u64, overhead: u64) -> Result<(), StoreError> {
         let sql = "UPDATE downloads SET size = ?, overhead = ?, updated = ? WHERE id = ?";
         self.write_lazily(|tx| {
             tx.execute(sql, params![size.cast_signed(), overhead.cast_signed(), self.unix_now(), id])
@@ -194,7 +194,7 @@ impl Store {
     }
 
     /// Saves the state of a download, and the error if any.
-    pub fn set_download_state(
+    pub(crate) fn set_download_state(
         &self,
         id: DownloadId,
         state: DownloadState,
@@ -235,7 +235,7 @@ impl Store {
     }
 
     /// All downloads, in the order of their start.
-    pub fn downloads(&self) -> Result<Vec<Download>, StoreError> {
+    pub(crate) fn downloads(&self) -> Result<Vec<Download>, StoreError> {
         let rows = self.read(|db| {
             db.prepare(&format!("SELECT {COLUMNS} FROM downloads ORDER BY id"))?
                 .query_map([], read)?
@@ -251,14 +251,14 @@ impl Store {
     }
 
     /// One download.
-    pub fn download(&self, id: DownloadId) -> Result<Option<Download>, StoreError> {
+    pub(crate) fn download(&self, id: DownloadId) -> Result<Option<Download>, StoreError> {
         let row = self
             .read(|db| db.query_row(&format!("SELECT {COLUMNS} FROM downloads WHERE id = ?"), [id], read).optional())?;
         row.map(|row| row.ok_or_else(|| self.row_error("download"))).transpose()
     }
 
     /// Removes one download from the list, or all without an `id`. Unfinished ones and all files stay. Returns the removed ones.
-    pub fn forget_downloads(&self, id: Option<DownloadId>) -> Result<Vec<Download>, StoreError> {
+    pub(crate) fn forget_downloads(&self, id: Option<DownloadId>) -> Result<Vec<Download>, StoreError> {
         let rows: Vec<_> = self.write(|tx| {
             tx.prepare(&format!("DELETE FROM downloads WHERE state <> 0 AND id = ifnull(?, id) RETURNING {COLUMNS}"))?
                 .query_map([id], read)?

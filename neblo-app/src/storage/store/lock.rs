@@ -16,7 +16,7 @@ const FILE_NAME: &str = "lock";
 
 /// The reason why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum LockError {
+pub(crate) enum LockError {
     /// Another node uses it.
     #[error(
         "the data directory {} is in use by another node{}; stop that one, or give this one another --data-dir",
@@ -57,25 +57,25 @@ impl std::fmt::Display for Pid {
 
 /// Locks a data directory for this process. The system releases the lock even if the process is killed.
 #[derive(Debug)]
-pub struct DataDirLock {
+pub(crate) struct DataDirLock {
     dir: PathBuf,
     file: Mutex<LockedFile>,
 }
 
 impl DataDirLock {
     /// Creates the data directory if needed, readable only by its owner, and locks it.
-    pub fn acquire(dir: &Path) -> Result<Self, LockError> {
+    pub(crate) fn acquire(dir: &Path) -> Result<Self, LockError> {
         create_private_folder(dir).map_err(|source| unusable(dir, source))?;
         Ok(Self { dir: dir.to_owned(), file: Mutex::new(open_locked(dir)?) })
     }
 
     /// The data directory.
-    pub fn dir(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Whether the directory still has this lock. If the user deleted it, another node may have locked a new one.
-    pub fn is_held(&self) -> bool {
+    pub(crate) fn is_held(&self) -> bool {
         identify_open(&self.file()).map_or(true, |ours| is_in_place(&self.dir.join(FILE_NAME), ours))
     }
 

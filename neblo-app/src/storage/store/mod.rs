@@ -36,22 +36,22 @@ use super::own_files;
 use crate::tasks;
 
 pub(crate) use copies::PREVIEWS_ENDING;
-pub use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
+pub(crate) use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use follows::Follow;
 pub(crate) use kept::RefusedCopy;
 pub(crate) use lock::is_locked;
-pub use lock::{DataDirLock, LockError};
+pub(crate) use lock::{DataDirLock, LockError};
 pub(crate) use publications::Details;
-pub use publications::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState};
+pub(crate) use publications::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState};
 pub(crate) use sources::SharedPath;
 pub(crate) use withdrawals::Withdrawal;
 
 /// Name of the database in the data directory.
-pub const FILE_NAME: &str = "neblo.sqlite";
+pub(crate) const FILE_NAME: &str = "neblo.sqlite";
 
 /// The reason why the database failed.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub(crate) enum StoreError {
     /// The file is damaged.
     #[error(
         "the database {} is damaged ({what}); move all files {FILE_NAME}* away, and restore them from a backup. Without one, start again and publish your files again; you may also need a new code for your circle",
@@ -121,7 +121,7 @@ pub enum StoreError {
 
 /// The database. Clones share it.
 #[derive(Debug, Clone)]
-pub struct Store {
+pub(crate) struct Store {
     shared: Arc<Shared>,
 }
 
@@ -139,12 +139,12 @@ struct Shared {
 }
 
 impl Store {
-    /// Opens the database in a data directory, or creates it.
-    pub fn open(data_dir: &Path) -> Result<Self, StoreError> {
+    #[cfg(test)]
+    pub(crate) fn open(data_dir: &Path) -> Result<Self, StoreError> {
         Self::open_with_clock(data_dir, Clock::system())
     }
 
-    /// Does the same. Its rows get their dates from `clock`.
+    /// Opens the database in a data directory, or creates it. Its rows get their dates from `clock`.
     pub(crate) fn open_with_clock(data_dir: &Path, clock: Clock) -> Result<Self, StoreError> {
         let path = data_dir.join(FILE_NAME);
         let file = create_private(&path).map_err(|source| StoreError::Open { path: path.clone(), source })?;
@@ -157,7 +157,7 @@ impl Store {
     }
 
     /// Runs `work` on a thread that may block.
-    pub async fn run<T, F>(&self, work: F) -> Result<T, StoreError>
+    pub(crate) async fn run<T, F>(&self, work: F) -> Result<T, StoreError>
     where
         F: FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
         T: Send + 'static,
@@ -167,7 +167,7 @@ impl Store {
     }
 
     /// Path of the database.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.shared.path
     }
 

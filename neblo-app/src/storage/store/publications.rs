@@ -16,14 +16,14 @@ use crate::{
 };
 
 /// Most files and folders that a user can publish. The protocol allows more publications.
-pub const MAX_PUBLICATIONS: usize = 10_000;
+pub(crate) const MAX_PUBLICATIONS: usize = 10_000;
 
 /// Row id of a publication.
-pub type PublicationRow = i64;
+pub(crate) type PublicationRow = i64;
 
 /// One publication.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Publication {
+pub(crate) struct Publication {
     /// Row id; 0 before it is saved.
     pub row: PublicationRow,
     /// The announced metadata.
@@ -59,7 +59,7 @@ impl std::fmt::Debug for Publication {
 
 /// Whether a publication can be served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PublicationState {
+pub(crate) enum PublicationState {
     /// The node announces it while it runs.
     Published,
     /// The source changed or is gone, so it is neither announced nor served.
@@ -86,7 +86,7 @@ impl PublicationState {
 
 /// One file of a published collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// Relative path, as in the manifest.
     pub name: String,
     /// Path on disk.
@@ -125,12 +125,18 @@ const COLUMNS: &str =
 const ENTRY_COLUMNS: &str = "name, path, root, len, mtime_ns";
 
 impl Store {
-    /// Saves a publication with the files of its collection (none for a file). It replaces the row with the same id. Returns the row id.
-    pub fn put_publication(&self, publication: &Publication, entries: &[Entry]) -> Result<PublicationRow, StoreError> {
+    #[cfg(test)]
+    pub(crate) fn put_publication(
+        &self,
+        publication: &Publication,
+        entries: &[Entry],
+    ) -> Result<PublicationRow, StoreError> {
         self.put_with_details(publication, entries, &Details::default())
     }
 
-    /// Does the same with its details, in one transaction. So no crash can lose a choice for privacy.
+    /// Saves a publication with the files of its collection (none for a file). It replaces the row with the same id. Returns the row id.
+    ///
+    /// Its details are in the same transaction, so no crash can lose a choice for privacy.
     pub(crate) fn put_with_details(
         &self,
         publication: &Publication,
@@ -193,7 +199,7 @@ impl Store {
     }
 
     /// Returns the earlier path of this content and deletes it from the row, so that it is tried only once.
-    pub fn take_copy(&self, row: PublicationRow) -> Result<Option<PathBuf>, StoreError> {
+    pub(crate) fn take_copy(&self, row: PublicationRow) -> Result<Option<PathBuf>, StoreError> {
         let taken: Option<Option<Vec<u8>>> = self.write(|tx| {
             let copy = tx.query_row("SELECT copy FROM publications WHERE id = ?", [row], |row| row.get(0));
             tx.execute("UPDATE publications SET copy = NULL WHERE id = ?", [row])?;
@@ -203,23 +209,18 @@ impl Store {
     }
 
     /// All publications, oldest first.
-    pub fn publications(&self) -> Result<Vec<Publication>, StoreError> {
+    pub(crate) fn publications(&self) -> Result<Vec<Publication>, StoreError> {
         self.select_publications("", [])
     }
 
     /// One publication.
-    pub fn publication(&self, row: PublicationRow) -> Result<Option<Publication>, StoreError> {
+    pub(crate) fn publication(&self, row: PublicationRow) -> Result<Option<Publication>, StoreError> {
         Ok(self.select_publications("WHERE id = ?", [row])?.pop())
     }
 
     /// All publications of a root, oldest first. They have the same content but different names.
-    pub fn publications_of(&self, root: &Root) -> Result<Vec<Publication>, StoreError> {
+    pub(crate) fn publications_of(&self, root: &Root) -> Result<Vec<Publication>, StoreError> {
         self.select_publications("WHERE root = ?", [&root[..]])
-    }
-
-    /// All publications that are read from a path, oldest first.
-    pub fn publications_at(&self, path: &Path) -> Result<Vec<Publication>, StoreError> {
-        self.select_publications("WHERE path = ?", [self.encode_source(path)])
     }
 
     /// All publications of the user's file or folder, oldest first. Cleaned copies count, and so do other spellings of the path.
@@ -257,7 +258,7 @@ impl Store {
     }
 
     /// The files of a collection, sorted by name; none for a file.
-    pub fn entries(&self, row: PublicationRow) -> Result<Vec<Entry>, StoreError> {
+    pub(crate) fn entries(&self, row: PublicationRow) -> Result<Vec<Entry>, StoreError> {
         self.read(|db| {
             db.prepare(&format!("SELECT {ENTRY_COLUMNS} FROM collection_entries WHERE publication = ? ORDER BY name"))?
                 .query_map([row], |row| self.read_entry(row))?
@@ -266,7 +267,12 @@ impl Store {
     }
 
     /// The first file of a collection with this content whose name comes after `after`.
-    pub fn next_entry_of(&self, row: PublicationRow, root: &Root, after: &str) -> Result<Option<Entry>, StoreError> {
+    pub(crate) fn next_entry_of(
+        &self,
+        row: PublicationRow,
+        root: &Root,
+        after: &str,
+    ) -> Result<Option<Entry>, StoreError> {
         self.read(|db| {
             // Without `INDEXED BY`, SQLite takes the order from the primary key and reads the whole folder for each file.
             let sql = format!(
@@ -290,7 +296,7 @@ impl Store {
     }
 
     /// Saves the new dates of a source whose bytes are unchanged: of the file, or of these `entries` of a folder.
-    pub fn set_touched(&self, row: PublicationRow, mtime_ns: i64, entries: &[Entry]) -> Result<(), StoreError> {
+    pub(crate) fn set_touched(&self, row: PublicationRow, mtime_ns: i64, entries: &[Entry]) -> Result<(), StoreError> {
         self.write(|tx| {
             tx.execute("UPDATE publications SET mtime_ns = ? WHERE id = ?", [mtime_ns, row])?;
             let mut update =
@@ -340,34 +346,15 @@ impl Store {
         })
     }
 
-    /// Records that the source changed or is gone.
-    pub fn set_source_lost(&self, row: PublicationRow) -> Result<(), StoreError> {
-        let lost = PublicationState::SourceLost.code();
-        self.execute("UPDATE publications SET state = ? WHERE id = ?", params![lost, row]).map(drop)
-    }
-
-    /// Records that a publication is announced with this key and expiry. Returns `false` if the row no longer has the
-    /// key `before`, because the user removed or republished it.
-    pub fn set_announced(
-        &self,
-        row: PublicationRow,
-        before: &[u8; 32],
-        secret_key: &[u8; 32],
-        expiry_day: u32,
-    ) -> Result<bool, StoreError> {
-        let sql = "UPDATE publications SET secret_key = ?, expiry_day = ?, state = ? WHERE id = ? AND secret_key = ?";
-        self.execute(sql, params![&secret_key[..], expiry_day, PublicationState::Published.code(), row, &before[..]])
-    }
-
     /// Deletes a publication with its entries. Returns whether it existed.
-    pub fn remove_publication(&self, row: PublicationRow) -> Result<bool, StoreError> {
+    pub(crate) fn remove_publication(&self, row: PublicationRow) -> Result<bool, StoreError> {
         let removed = self.execute("DELETE FROM publications WHERE id = ?", [row])?;
         self.wipe()?;
         Ok(removed)
     }
 
     /// The roots of a publication and its files.
-    pub fn roots_of(&self, row: PublicationRow) -> Result<BTreeSet<Root>, StoreError> {
+    pub(crate) fn roots_of(&self, row: PublicationRow) -> Result<BTreeSet<Root>, StoreError> {
         self.read(|db| {
             db.prepare(
                 "SELECT root FROM publications WHERE id = ?1
@@ -379,7 +366,7 @@ impl Store {
     }
 
     /// Keeps those of `roots` that no publication needs. Unlike [`Store::roots_in_use`], it does not read all publications.
-    pub fn retain_unused(&self, roots: &mut BTreeSet<Root>) -> Result<(), StoreError> {
+    pub(crate) fn retain_unused(&self, roots: &mut BTreeSet<Root>) -> Result<(), StoreError> {
         self.read(|db| {
             let mut is_used = db.prepare(
                 "SELECT EXISTS (SELECT 1 FROM publications WHERE root = ?1)
@@ -395,7 +382,7 @@ impl Store {
     }
 
     /// The roots of all publications and their files. Their hash trees are needed.
-    pub fn roots_in_use(&self) -> Result<BTreeSet<Root>, StoreError> {
+    pub(crate) fn roots_in_use(&self) -> Result<BTreeSet<Root>, StoreError> {
         self.read(|db| {
             db.prepare("SELECT root FROM publications UNION SELECT root FROM collection_entries")?
                 .query_map([], |row| row.get(0))?

@@ -6,7 +6,7 @@ use super::{Store, StoreError};
 
 impl Store {
     /// Saves a setting.
-    pub fn set_setting(&self, key: &str, value: &str) -> Result<(), StoreError> {
+    pub(crate) fn set_setting(&self, key: &str, value: &str) -> Result<(), StoreError> {
         self.set_settings(&[(key, value)])
     }
 
@@ -29,7 +29,7 @@ impl Store {
     }
 
     /// Reads a setting.
-    pub fn setting(&self, key: &str) -> Result<Option<String>, StoreError> {
+    pub(crate) fn setting(&self, key: &str) -> Result<Option<String>, StoreError> {
         self.read(|db| db.query_row("SELECT value FROM settings WHERE key = ?", [key], |row| row.get(0)).optional())
     }
 }

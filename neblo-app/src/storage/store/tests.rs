@@ -146,12 +146,6 @@ fn publications_are_replaced_changed_and_removed_with_their_entries() {
     assert_eq!(store.next_entry_of(row, &[4; 32], "").unwrap(), Some(entry("y", [4; 32])));
     assert_eq!(store.next_entry_of(row, &[4; 32], "y").unwrap(), None);
     assert_eq!(store.roots_in_use().unwrap(), [[1; 32], [4; 32]].into());
-    assert!(store.set_announced(row, &[9; 32], &[8; 32], 20_100).unwrap());
-    assert!(!store.set_announced(row, &[9; 32], &[7; 32], 20_200).unwrap());
-    let changed = store.publication(row).unwrap().unwrap();
-    assert_eq!((changed.secret_key, changed.expiry_day), ([8; 32], 20_100));
-    store.set_source_lost(row).unwrap();
-    assert_eq!(store.publication(row).unwrap().unwrap().state, PublicationState::SourceLost);
     assert!(store.remove_publication(row).unwrap());
     assert!(!store.remove_publication(row).unwrap());
     assert!(store.roots_in_use().unwrap().is_empty());

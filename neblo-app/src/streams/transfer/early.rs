@@ -24,23 +24,23 @@ struct Short {
 
 /// The first request of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EarlyRequest(pub(super) Window);
+pub(crate) struct EarlyRequest(pub(super) Window);
 
 impl EarlyRequest {
     /// The content that it asks for.
-    pub fn root(&self) -> &Root {
+    pub(crate) fn root(&self) -> &Root {
         &self.0.root
     }
 
     /// Encodes the request for a publication of [`root`](Self::root).
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let Window { len, start, end, attributes, .. } = self.0;
         // Three numbers always fit. Without early data, the request is sent later.
         cbor::encode(&Short { len, start, end, attributes }, MAX_LEN).unwrap_or_default()
     }
 
     /// Decodes a request to a publication of `root`. `None` if there is no valid one.
-    pub fn decode(bytes: &[u8], root: Root) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8], root: Root) -> Option<Self> {
         let Short { len, start, end, attributes } = cbor::decode(bytes, MAX_LEN).ok()?;
         Some(Self(Window { root, len, start, end, attributes, packed: false }))
     }

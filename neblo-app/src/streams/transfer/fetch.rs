@@ -17,7 +17,7 @@ use crate::storage::{
 };
 
 /// Opens streams to publishers.
-pub trait Sources: Send {
+pub(crate) trait Sources: Send {
     /// A stream to a publisher.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send;
 
@@ -52,29 +52,20 @@ pub trait Sources: Send {
     }
 
     /// Reports how an incomplete stream ended. [`StreamEnd::is_publishers_fault`] says whether to avoid its publisher from now on.
-    #[allow(deprecated)]
-    fn report_end(&mut self, end: &StreamEnd) {
-        self.ended(end);
-    }
-
-    /// The former name of [`report_end`](Self::report_end).
-    #[deprecated(note = "use `report_end`")]
-    fn ended(&mut self, end: &StreamEnd) {
-        let _ = end;
-    }
+    fn report_end(&mut self, _end: &StreamEnd) {}
 }
 
 /// No publisher is left.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
-pub struct NoMoreSources {
+pub(crate) struct NoMoreSources {
     /// The reason why there is none.
     pub why: String,
 }
 
 /// Settings of a download.
 #[derive(Debug, Clone)]
-pub struct FetchOptions {
+pub(crate) struct FetchOptions {
     /// Concurrent windows. Sixteen of 2 MiB keep a path busy that has 7 links with 40 ms each. They wait at the publisher, not in memory.
     pub windows: usize,
     /// Size of a stream's first windows, 64 KiB to 2 MiB. Later windows adapt to its speed.
@@ -118,7 +109,7 @@ impl FetchOptions {
 
 /// Progress of a transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// Bytes verified and written.
     pub present: u64,
     /// Total size in bytes.
@@ -130,7 +121,7 @@ pub struct Progress {
 /// The reason why a download failed. Received data is kept.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "some fields explain themselves")]
-pub enum FetchError {
+pub(crate) enum FetchError {
     /// The caller asked to stop.
     #[error("the download was cancelled")]
     Cancelled,
@@ -155,7 +146,7 @@ pub enum FetchError {
 
 impl FetchError {
     /// Whether the last publisher sent data that did not match the root.
-    pub fn is_integrity(&self) -> bool {
+    pub(crate) fn is_integrity(&self) -> bool {
         let (Self::NoSources { last, .. } | Self::Stalled { last, .. }) = self else {
             return matches!(self, Self::Part(PartError::Damaged { .. }));
         };
@@ -181,7 +172,7 @@ const PAD_WITHIN: Duration = Duration::from_secs(300);
 
 /// Downloads contents in order, over as few streams as possible.
 #[derive(Debug)]
-pub struct Fetcher<S: Sources> {
+pub(crate) struct Fetcher<S: Sources> {
     sources: S,
     options: FetchOptions,
     stream: Option<PublisherStream<S::Stream>>,
@@ -192,12 +183,12 @@ pub struct Fetcher<S: Sources> {
 
 impl<S: Sources> Fetcher<S> {
     /// Creates a fetcher that opens its streams with `sources`.
-    pub fn new(sources: S, options: FetchOptions) -> Self {
+    pub(crate) fn new(sources: S, options: FetchOptions) -> Self {
         Self { sources, options, stream: None, streams: 0, padding: None, disk: Disk::default() }
     }
 
     /// Continues the stream count of an earlier fetcher.
-    pub fn with_streams(self, streams: u64) -> Self {
+    pub(crate) fn with_streams(self, streams: u64) -> Self {
         Self { streams, ..self }
     }
 
@@ -205,7 +196,7 @@ impl<S: Sources> Fetcher<S> {
     ///
     /// `is_single` says that the first content is the whole download. The data then follows it without a pause, as it
     /// does after [`fetch_served`](Self::fetch_served). Otherwise it comes in [`finish`](Self::finish).
-    pub fn with_padding(self, is_single: bool) -> Self {
+    pub(crate) fn with_padding(self, is_single: bool) -> Self {
         Self { padding: Some(Padding::new(is_single)), ..self }
     }
 
@@ -215,7 +206,7 @@ impl<S: Sources> Fetcher<S> {
     }
 
     /// Downloads everything that `sink` still needs, from any publisher. It saves received data even if it fails.
-    pub async fn fetch(
+    pub(crate) async fn fetch(
         &mut self,
         sink: Arc<dyn Sink>,
         cancel: &CancellationToken,
@@ -236,7 +227,7 @@ impl<S: Sources> Fetcher<S> {
     ///
     /// It requests the next group while the previous one still arrives, so the stream does not pause between contents.
     /// Each content is [saved](Sink::save) as soon as it is complete. `progress` continues from `so_far`.
-    pub async fn fetch_served(
+    pub(crate) async fn fetch_served(
         &mut self,
         groups: mpsc::Receiver<Vec<Option<Arc<dyn Sink>>>>,
         so_far: Progress,
@@ -355,12 +346,12 @@ impl<S: Sources> Fetcher<S> {
     }
 
     /// Changes the time without progress after which a transfer is abandoned.
-    pub fn set_no_progress_limit(&mut self, limit: Duration) {
+    pub(crate) fn set_no_progress_limit(&mut self, limit: Duration) {
         self.options.no_progress = limit;
     }
 
     /// Tells the publisher that the download is complete. With [padding](Self::with_padding), this takes up to five minutes.
-    pub async fn finish(mut self) -> S {
+    pub(crate) async fn finish(mut self) -> S {
         if let Some(mut stream) = self.stream.take() {
             let is_whole = match &self.padding {
                 None => true,
@@ -377,7 +368,7 @@ impl<S: Sources> Fetcher<S> {
     }
 
     /// Ends a failed download at once, without padding. Returns the sources.
-    pub fn into_sources(self) -> S {
+    pub(crate) fn into_sources(self) -> S {
         self.sources
     }
 
@@ -395,18 +386,7 @@ impl<S: Sources> Fetcher<S> {
     }
 }
 
-/// Downloads at most `max` bytes into memory, such as a manifest.
-pub async fn fetch_bytes<S: Sources>(
-    fetcher: &mut Fetcher<S>,
-    root: Root,
-    len: u64,
-    max: usize,
-    cancel: &CancellationToken,
-) -> Result<Vec<u8>, FetchError> {
-    fetch_with_attributes(fetcher, root, len, max, cancel).await.map(|(bytes, _)| bytes)
-}
-
-/// Like [`fetch_bytes`], but also returns the attributes that the publisher sent for the files of a manifest.
+/// Downloads at most `max` bytes into memory. It also returns the attributes that the publisher sent for the files of a manifest.
 pub(crate) async fn fetch_with_attributes<S: Sources>(
     fetcher: &mut Fetcher<S>,
     root: Root,

@@ -108,7 +108,7 @@ pub(crate) fn add_batch(row: &[u8], batch: u64) -> Option<Vec<u8>> {
     cbor::add_key(row, "batch", &batch, MAX_ENCODED).ok()
 }
 
-/// Reads that time. Release 0.2.3 names none.
+/// Reads that time, if the row has one.
 pub(crate) fn read_batch(row: &[u8]) -> Option<u64> {
     cbor::decode(row, MAX_ENCODED).ok().map(|WithBatch { batch }| batch)
 }

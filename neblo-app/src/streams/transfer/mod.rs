@@ -29,16 +29,16 @@ mod serve;
 mod serve_growing;
 pub(crate) mod wire;
 
-pub use early::EarlyRequest;
-pub(crate) use fetch::fetch_with_attributes;
-pub use fetch::{FetchError, FetchOptions, Fetcher, NoMoreSources, Progress, Sources, fetch_bytes};
+pub(crate) use early::EarlyRequest;
+pub(crate) use fetch::{FetchError, FetchOptions, Fetcher, NoMoreSources, Progress, Sources, fetch_with_attributes};
 pub(crate) use precedence::Precedence;
-pub use publisher_stream::StreamEnd;
-pub use rate::RateLimiter;
-pub(crate) use serve::serve_from;
-pub use serve::{Catalogue, ServeError, ServeOptions, Served, serve, serve_early};
+pub(crate) use publisher_stream::StreamEnd;
+pub(crate) use rate::RateLimiter;
+pub(crate) use serve::{Catalogue, ServeError, ServeOptions, serve_from};
 pub(crate) use serve_growing::{GrowingCatalogue, serve_growing};
-pub use wire::{MAX_MESSAGE, Status, WireError};
+pub(crate) use wire::{Status, WireError};
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+pub(crate) use tests::serve;

@@ -47,7 +47,7 @@ const LONG_WINDOW_SLOTS: usize = 16;
 
 /// The reason why a stream ended before the content was complete.
 #[derive(Debug, thiserror::Error)]
-pub enum StreamEnd {
+pub(crate) enum StreamEnd {
     /// It broke, or the publisher violated the protocol.
     #[error(transparent)]
     Wire(#[from] WireError),
@@ -67,7 +67,7 @@ pub enum StreamEnd {
 
 impl StreamEnd {
     /// Whether to avoid this publisher for this content. A broken or slow stream does not count, because the path may be the cause.
-    pub fn is_publishers_fault(&self) -> bool {
+    pub(crate) fn is_publishers_fault(&self) -> bool {
         match self {
             Self::BadData(_) => true,
             Self::Refused(status) => *status != Status::Unavailable,

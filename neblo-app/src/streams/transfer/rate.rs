@@ -14,7 +14,7 @@ const MIN_RATE: u64 = 4 * 1024;
 
 /// A token bucket. Clones share the bucket.
 #[derive(Debug, Clone)]
-pub struct RateLimiter {
+pub(crate) struct RateLimiter {
     state: Arc<Mutex<State>>,
     clock: Clock,
     start: Instant,
@@ -36,12 +36,11 @@ fn limit_to(rate: u64) -> Limit {
 
 impl RateLimiter {
     /// Limits to `rate` bytes a second, at least 4 KiB. `None` means no limit.
-    pub fn new(rate: Option<u64>) -> Self {
+    pub(crate) fn new(rate: Option<u64>) -> Self {
         Self::with_clock(rate, Clock::system())
     }
 
-    /// Does the same on this clock. The transfers that it limits take their time from it too, because their released options have no
-    /// field for one.
+    /// Does the same on this clock. The transfers that it limits take their time from it too.
     pub(crate) fn with_clock(rate: Option<u64>, clock: Clock) -> Self {
         let state =
             State { rate: None, bucket: Bucket::new(limit_to(0), Time::default()), changed: CancellationToken::new() };
@@ -51,7 +50,7 @@ impl RateLimiter {
     }
 
     /// Creates a limiter without a limit.
-    pub fn unlimited() -> Self {
+    pub(crate) fn unlimited() -> Self {
         Self::new(None)
     }
 
@@ -60,12 +59,12 @@ impl RateLimiter {
     }
 
     /// The limit in bytes a second.
-    pub fn rate(&self) -> Option<u64> {
+    pub(crate) fn rate(&self) -> Option<u64> {
         self.state.lock().rate
     }
 
     /// Changes the limit for all clones. It also applies to the calls that wait.
-    pub fn set_rate(&self, rate: Option<u64>) {
+    pub(crate) fn set_rate(&self, rate: Option<u64>) {
         // The time so far counts at the old rate.
         self.reserve(0, self.clock.now());
         let mut state = self.state.lock();
@@ -77,7 +76,7 @@ impl RateLimiter {
     }
 
     /// Waits until `bytes` more may pass.
-    pub async fn acquire(&self, bytes: u64) {
+    pub(crate) async fn acquire(&self, bytes: u64) {
         let (mut rate, mut changed) = self.watch_rate();
         let mut wait = self.reserve(bytes, self.clock.now());
         while let Some(old) = rate.filter(|_| !wait.is_zero()) {

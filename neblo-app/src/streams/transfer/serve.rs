@@ -32,7 +32,7 @@ const SLOW: u64 = 512 * 1024;
 const MAX_READ_AHEAD: usize = 1_100;
 
 /// The content of one publication, which one stream may request.
-pub trait Catalogue: Send + Sync + 'static {
+pub(crate) trait Catalogue: Send + Sync + 'static {
     /// Opens the content of `root`; `None` if it is not part of the publication. May block on the disk.
     fn open(&self, root: &Root) -> Option<Result<Arc<dyn Content>, ContentError>>;
 
@@ -49,21 +49,12 @@ pub trait Catalogue: Send + Sync + 'static {
     }
 
     /// Reports that content cannot be served, so that the publication can be checked.
-    #[allow(deprecated)]
-    fn report_failure(&self, root: &Root, error: &ContentError) {
-        self.failed(root, error);
-    }
-
-    /// The former name of [`report_failure`](Self::report_failure).
-    #[deprecated(note = "use `report_failure`")]
-    fn failed(&self, root: &Root, error: &ContentError) {
-        let _ = (root, error);
-    }
+    fn report_failure(&self, _root: &Root, _error: &ContentError) {}
 }
 
 /// Settings of a publisher.
 #[derive(Debug, Clone)]
-pub struct ServeOptions {
+pub(crate) struct ServeOptions {
     /// Upload rate limit, shared with other streams.
     pub upload: RateLimiter,
     /// Disconnects a requester that neither sends requests nor reads data for this time.
@@ -78,7 +69,7 @@ impl Default for ServeOptions {
 
 /// Statistics of one stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Served {
+pub(crate) struct Served {
     /// Windows answered with a slice.
     pub windows: u64,
     /// Bytes of content sent, without hashes.
@@ -89,7 +80,7 @@ pub struct Served {
 
 /// The reason why a stream ended early.
 #[derive(Debug, thiserror::Error)]
-pub enum ServeError {
+pub(crate) enum ServeError {
     /// The stream broke, or the requester violated the protocol.
     #[error(transparent)]
     Wire(#[from] WireError),
@@ -104,28 +95,7 @@ pub enum ServeError {
     Stopped,
 }
 
-/// Serves one stream until the requester has finished.
-pub async fn serve<S>(stream: S, catalogue: Arc<dyn Catalogue>, options: ServeOptions) -> Result<Served, ServeError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
-{
-    serve_early(stream, None, catalogue, options).await
-}
-
-/// Serves a stream like [`serve`]. Its first request arrived with the handshake.
-pub async fn serve_early<S>(
-    stream: S,
-    first: Option<EarlyRequest>,
-    catalogue: Arc<dyn Catalogue>,
-    options: ServeOptions,
-) -> Result<Served, ServeError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
-{
-    serve_from(&Disk::default(), stream, first, catalogue, options).await
-}
-
-/// Serves a stream like [`serve_early`]. The content is on `disk`.
+/// Serves one stream until the requester has finished. `first` is a request that came with the handshake. The content is on `disk`.
 pub(crate) async fn serve_from<S>(
     disk: &Disk,
     stream: S,

@@ -29,8 +29,9 @@ use tokio_util::{
     sync::CancellationToken,
 };
 
-use super::*;
+use super::{serve::Served, *};
 use crate::storage::content::{Attributes, Content, ContentError, MemoryTarget, PartFile, Root, Sink};
+use crate::storage::disks::Disk;
 use crate::tasks;
 
 type Duplex = Compat<tokio::io::DuplexStream>;
@@ -96,10 +97,21 @@ impl Catalogue for Shelf {
         self.attributes.clone()
     }
 
-    // Programs for version 0.1 use this name.
-    fn failed(&self, _: &Root, error: &ContentError) {
+    fn report_failure(&self, _: &Root, error: &ContentError) {
         self.failures.lock().unwrap().push(error.to_string());
     }
+}
+
+/// Serves a stream that has brought no request with its handshake.
+pub(crate) async fn serve<S>(
+    stream: S,
+    catalogue: Arc<dyn Catalogue>,
+    options: ServeOptions,
+) -> Result<Served, ServeError>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send,
+{
+    serve_from(&Disk::default(), stream, None, catalogue, options).await
 }
 
 type ServeTask = tokio::task::JoinHandle<Result<Served, ServeError>>;

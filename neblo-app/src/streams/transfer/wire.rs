@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Longest message in bytes, without its length prefix.
-pub const MAX_MESSAGE: usize = 1024;
+pub(crate) const MAX_MESSAGE: usize = 1024;
 
 /// Messages from a requester.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,10 +36,10 @@ pub(super) struct Window {
     pub(super) start: u64,
     #[serde(rename = "e")]
     pub(super) end: u64,
-    /// Whether to send the attributes of the files too. Publishers before version 0.2 ignore this field.
+    /// Whether to send the attributes of the files too.
     #[serde(rename = "a", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) attributes: bool,
-    /// Whether the answer may leave out groups of zeros. Earlier publishers ignore this field.
+    /// Whether the answer may leave out groups of zeros.
     #[serde(rename = "z", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) packed: bool,
 }
@@ -67,7 +67,7 @@ pub(super) enum Response {
 
 /// The reason why a publisher refuses a window. It tells the requester only whether to try another publisher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Status {
+pub(crate) enum Status {
     /// The root is not part of this publication, or the publication has ended.
     #[serde(rename = "o")]
     #[error("its publisher stopped sharing it")]
@@ -96,7 +96,7 @@ pub enum Status {
 
 /// The reason why a stream cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub enum WireError {
+pub(crate) enum WireError {
     /// The stream broke.
     #[error("the stream broke: {0}")]
     Io(#[from] io::Error),
@@ -209,41 +209,17 @@ mod unit_tests {
         assert_eq!(read, Some(Response::Refused(Status::Other)));
     }
 
-    /// The message of version 0.1.0.
-    #[derive(Debug, PartialEq, Deserialize)]
-    enum OldRequest {
-        #[serde(rename = "w")]
-        Window(OldWindow),
-        #[serde(rename = "d")]
-        Done,
-    }
-
-    #[derive(Debug, PartialEq, Deserialize)]
-    struct OldWindow {
-        #[serde(rename = "r", with = "crate::formats::cbor::byte_array")]
-        root: Root,
-        #[serde(rename = "l")]
-        len: u64,
-        #[serde(rename = "s")]
-        start: u64,
-        #[serde(rename = "e")]
-        end: u64,
-    }
-
     #[test]
-    fn nodes_of_version_0_1_0_understand_requests_and_are_understood() {
+    fn messages_keep_their_bytes() {
         let root = "01".repeat(32);
-        let old = format!("a16177a461725820{root}616c09617300616509");
-        let new = format!("a16177a661725820{root}616c09617300616509{}", "6161f5617af5");
-        for (golden, is_new) in [(&old, false), (&new, true)] {
-            let window = Request::Window(window(9, is_new, is_new));
+        let plain = format!("a16177a461725820{root}616c09617300616509");
+        let with_options = format!("a16177a661725820{root}616c096173006165096161f5617af5");
+        for (golden, has_options) in [(&plain, false), (&with_options, true)] {
+            let window = Request::Window(window(9, has_options, has_options));
             let bytes = cbor::encode(&window, MAX_MESSAGE).unwrap();
             assert_eq!(&hex::encode(&bytes), golden);
             assert_eq!(cbor::decode::<Request>(&bytes, MAX_MESSAGE).unwrap(), window);
-            let understood = OldRequest::Window(OldWindow { root: [1; 32], len: 9, start: 0, end: 9 });
-            assert_eq!(cbor::decode::<OldRequest>(&bytes, MAX_MESSAGE).unwrap(), understood);
         }
-        // Nodes of version 0.1 get answers that they understand.
         for (response, golden) in [
             (Response::Slice(1000), "a161771903e8"),
             (Response::Refused(Status::SourceLost), "a1616e6163"),

@@ -12,7 +12,7 @@ use crate::problem::Problem;
 
 /// A local address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Endpoint {
+pub(crate) enum Endpoint {
     /// A TCP port of this machine. Some programs take connections to it over IPv4 only, others over IPv6 only.
     Localhost(u16),
     /// A TCP port at one address.
@@ -67,7 +67,7 @@ impl FromStr for Endpoint {
 }
 
 /// A connection to or from an endpoint.
-pub trait LocalStream: AsyncRead + AsyncWrite + Send + Unpin {
+pub(crate) trait LocalStream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Makes the next close look like a broken connection to the other side, if the system can show that.
     fn reset(&self);
 
@@ -98,7 +98,7 @@ fn prepare(stream: TcpStream) -> io::Result<Box<dyn LocalStream>> {
 
 impl Endpoint {
     /// Returns its port, if it has one.
-    pub fn port(&self) -> Option<u16> {
+    pub(crate) fn port(&self) -> Option<u16> {
         match self {
             Self::Localhost(port) => Some(*port),
             Self::Tcp(address) => Some(address.port()),
@@ -108,7 +108,7 @@ impl Endpoint {
 
     /// Returns whether the address is free, so that no program listens there. It opens no connection, because some programs take
     /// only one.
-    pub fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         let bind = |address: SocketAddr| std::net::TcpListener::bind(address);
         match self {
             Self::Localhost(port) => bind((Ipv4Addr::LOCALHOST, *port).into()).is_ok() && !is_used_on_ipv6(*port),
@@ -118,7 +118,7 @@ impl Endpoint {
     }
 
     /// Connects to the address.
-    pub async fn connect(&self) -> io::Result<Box<dyn LocalStream>> {
+    pub(crate) async fn connect(&self) -> io::Result<Box<dyn LocalStream>> {
         match self {
             Self::Localhost(port) => match TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).await {
                 Ok(stream) => prepare(stream),
@@ -130,7 +130,7 @@ impl Endpoint {
     }
 
     /// Listens at the address. Other machines cannot connect.
-    pub async fn listen(&self) -> io::Result<Listener> {
+    pub(crate) async fn listen(&self) -> io::Result<Listener> {
         Ok(match self {
             Self::Localhost(port) => Listener::Tcp(bind_localhost(*port).await?),
             Self::Tcp(address) if !address.ip().is_loopback() => {
@@ -173,7 +173,7 @@ async fn bind_socket(path: &Path) -> io::Result<socket::Listener> {
 
 /// Listens at an endpoint.
 #[derive(Debug)]
-pub enum Listener {
+pub(crate) enum Listener {
     /// At a TCP port.
     Tcp(TcpListener),
     /// At a Unix socket. Dropping this removes its file.
@@ -182,7 +182,7 @@ pub enum Listener {
 
 impl Listener {
     /// Returns its address. Port 0 has become the port that the system chose.
-    pub fn endpoint(&self) -> io::Result<Endpoint> {
+    pub(crate) fn endpoint(&self) -> io::Result<Endpoint> {
         match self {
             Self::Tcp(listener) => listener.local_addr().map(Endpoint::Tcp),
             Self::Unix(_, path) => Ok(Endpoint::Unix(path.clone())),
@@ -190,7 +190,7 @@ impl Listener {
     }
 
     /// Waits for the next connection.
-    pub async fn accept(&self) -> io::Result<Box<dyn LocalStream>> {
+    pub(crate) async fn accept(&self) -> io::Result<Box<dyn LocalStream>> {
         match self {
             Self::Tcp(listener) => prepare(listener.accept().await?.0),
             Self::Unix(listener, _) => Ok(Box::new(listener.accept().await?.0)),

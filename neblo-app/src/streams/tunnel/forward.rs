@@ -14,7 +14,7 @@ const BUFFER: usize = 16 * 1024 - 2;
 
 /// A connection in a tunnel. Dropping it before both directions have ended breaks it for the other side.
 #[derive(Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     stream: Stream,
 }
 
@@ -27,7 +27,7 @@ impl Connection {
 
 /// Rate limits of a node.
 #[derive(Clone, Debug)]
-pub struct Rates {
+pub(crate) struct Rates {
     /// From this machine into tunnels.
     pub upload: RateLimiter,
     /// From tunnels to this machine.
@@ -37,7 +37,7 @@ pub struct Rates {
 /// Forwards bytes in both directions until both have ended. If one side breaks, the other one breaks too.
 ///
 /// After a failed write, that side may still send. So the error follows once the other direction has ended, too.
-pub async fn forward(mut connection: Connection, local: Box<dyn LocalStream>, rates: &Rates) -> io::Result<()> {
+pub(crate) async fn forward(mut connection: Connection, local: Box<dyn LocalStream>, rates: &Rates) -> io::Result<()> {
     forward_stream(&mut connection.stream, local, rates).await
 }
 

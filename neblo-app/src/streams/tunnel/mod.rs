@@ -6,24 +6,17 @@
 //! program ──▶ port 9090 of `neblo connect` ══ tunnel ══▶ node of `neblo expose` ──▶ port 8080
 //! ```
 //!
-//! `forward` copies between such a stream and a local `endpoint`. `node/tunnels` dials and accepts the tunnels. The layers of a tunnel keep
-//! their released names here. New programs use [`neblo_behaviour::net`].
+//! `forward` copies between such a stream and a local `endpoint`. `node/tunnels` dials and accepts the tunnels.
 
 mod endpoint;
 mod forward;
-mod sides;
+mod pooled;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
-pub use crate::formats::codes::connect::{ConnectLink, ConnectLinkError, Password};
-pub use endpoint::{Endpoint, EndpointError, Listener, LocalStream};
-pub use forward::{Connection, Rates, forward};
-#[doc(inline)]
-pub use neblo_behaviour::net::layers::{
-    EARLY, RESUME_TIMEOUT as WAIT_FOR_STREAM, ResumableStream as LastingStream, ResumeToken as TunnelId, StreamState,
-    StreamSupply, check_password as check_greeting, read_token as read_tunnel, send_password as send_greeting,
-    send_token as send_tunnel,
-};
-pub use sides::{Tunnel, accept};
+pub(crate) use endpoint::{Endpoint, Listener, LocalStream};
+pub(crate) use forward::{Connection, Rates, forward};
+pub(crate) use neblo_behaviour::net::layers::StreamState;
+pub(crate) use pooled::Tunnel;
 #[cfg(feature = "commands")]
 pub(crate) use {endpoint::bind_localhost, forward::forward_stream};

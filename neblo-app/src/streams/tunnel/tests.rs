@@ -6,16 +6,23 @@ use std::io;
 use std::time::Duration;
 
 use data_encoding::BASE32_NOPAD;
-use futures::FutureExt;
+use futures::{AsyncRead, AsyncWrite, FutureExt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 use super::*;
+use crate::formats::codes::connect::{ConnectLink, ConnectLinkError, Password};
 use crate::streams::transfer::RateLimiter;
 use neblo_behaviour::net::layers::MAX_STREAMS as MAX_CONNECTIONS;
+use neblo_behaviour::{
+    Clock,
+    budget::Account,
+    net::layers::{Driver, check_password, send_password},
+};
 use neblo_fuzz::{Run, fuzz_tests};
+use neblo_host::yamux::Mode;
 
 use crate::tasks;
 
@@ -30,12 +37,30 @@ fn unlimited() -> Rates {
     Rates { upload: RateLimiter::unlimited(), download: RateLimiter::unlimited() }
 }
 
+/// Runs the caller's side of a tunnel over a plain stream.
+pub(crate) fn open_tunnel<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(stream: S) -> Tunnel {
+    let (driver, connection) = Driver::new(stream, Mode::Client, Account::default(), Clock::system());
+    tasks::spawn(driver.run());
+    Tunnel::adopt(connection)
+}
+
+/// Runs its other side, and accepts connections until the tunnel ends.
+pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(stream: S, mut handle: impl FnMut(Connection)) {
+    let (driver, connection) = Driver::new(stream, Mode::Server, Account::default(), Clock::system());
+    let accepting = async {
+        while let Ok(stream) = connection.accept_stream().await {
+            handle(Connection::new(stream));
+        }
+    };
+    futures::future::join(driver.run(), accepting).await;
+}
+
 /// Opens a tunnel to `endpoint`. The task is its other side.
 async fn tunnel(endpoint: Endpoint) -> (Tunnel, JoinHandle<()>) {
     let (here, there) = duplex(64 * 1024);
     let serving = tasks::spawn(async move {
         let mut stream = there.compat();
-        assert!(check_greeting(&mut stream, &PASSWORD).await.unwrap());
+        assert!(check_password(&mut stream, &PASSWORD).await.unwrap());
         accept(stream, |connection| {
             let endpoint = endpoint.clone();
             tasks::spawn(async move { forward(connection, endpoint.connect().await?, &unlimited()).await });
@@ -43,8 +68,8 @@ async fn tunnel(endpoint: Endpoint) -> (Tunnel, JoinHandle<()>) {
         .await;
     });
     let mut stream = here.compat();
-    send_greeting(&mut stream, &PASSWORD).await.unwrap();
-    (Tunnel::new(stream), serving)
+    send_password(&mut stream, &PASSWORD).await.unwrap();
+    (open_tunnel(stream), serving)
 }
 
 async fn listener() -> (TcpListener, Endpoint) {
@@ -71,7 +96,7 @@ async fn connect(tunnel: &Tunnel) -> (TcpStream, JoinHandle<io::Result<()>>) {
 fn a_link_reads_back_and_a_damaged_one_says_so() {
     let link = ConnectLink { network: "home".into(), key: [3; 32], password: PASSWORD };
     let text = link.to_string();
-    // Release 0.2 writes and reads this form.
+    // Users hold links of this form.
     let fields = [&[1][..], &[3; 32], &PASSWORD, b"home"].concat();
     let bytes = [&fields, &blake3::hash(&fields).as_bytes()[..4]].concat();
     assert_eq!(text, format!("neblo-connect:{}", BASE32_NOPAD.encode(&bytes).to_ascii_lowercase()));
@@ -121,8 +146,8 @@ fn places_read_back() {
 #[tokio::test]
 async fn another_password_is_not_let_in() {
     let (here, there) = duplex(64);
-    send_greeting(&mut here.compat(), &[8; 16]).await.unwrap();
-    assert!(!check_greeting(&mut there.compat(), &PASSWORD).await.unwrap());
+    send_password(&mut here.compat(), &[8; 16]).await.unwrap();
+    assert!(!check_password(&mut there.compat(), &PASSWORD).await.unwrap());
 }
 
 #[tokio::test]
@@ -235,7 +260,7 @@ async fn read_header(stream: &mut DuplexStream) -> [u8; 12] {
 async fn a_tunnel_that_is_full_in_both_directions_goes_on() {
     const PIPE: usize = 64;
     let (here, mut there) = duplex(PIPE);
-    let tunnel = Tunnel::new(here.compat());
+    let tunnel = open_tunnel(here.compat());
     let (mut program, _forwarding) = connect(&tunnel).await;
     program.write_all(&[7; 16 * 1024]).await.unwrap();
     let (data, length) = loop {

@@ -154,7 +154,7 @@ async fn check_probe(row: &str, outcome: &str, probe: &Probe<'_>) {
 #[ignore = "runs in .ci/long-tests"]
 fn each_call_and_command_does_what_the_table_says() {
     let section = read_section();
-    for command in neblo_app::cli::command().get_subcommands().map(|command| command.get_name()) {
+    for command in neblo_app::internal::command().get_subcommands().map(|command| command.get_name()) {
         assert!(section.contains(&format!("`neblo {command}")), "the section lacks {command}");
     }
     let rows = section.lines().filter_map(|line| line.strip_prefix("| ")).skip(1).map(|line| line.split(" |"));

@@ -14,7 +14,7 @@ const DIGITS: usize = 64;
 const MAX_MESSAGE: usize = 64 << 10;
 
 /// Parses a pasted link or root.
-pub fn read(text: &str) -> Result<Target, LinkError> {
+pub(crate) fn read(text: &str) -> Result<Target, LinkError> {
     if text.len() > MAX_LINK
         && (text.len() > MAX_MESSAGE || text.split_whitespace().any(|word| word.len() > MAX_LINK) || !has_root(text))
     {

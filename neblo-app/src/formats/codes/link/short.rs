@@ -22,7 +22,7 @@ const CHECK: usize = 3;
 
 /// Displays a link in the form for users.
 #[derive(Debug, Clone, Copy)]
-pub struct ShortLink<'a>(pub(super) &'a Link);
+pub(crate) struct ShortLink<'a>(pub(super) &'a Link);
 
 impl fmt::Display for ShortLink<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

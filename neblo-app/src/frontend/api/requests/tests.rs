@@ -7,7 +7,7 @@ use tower::ServiceExt;
 use super::*;
 use crate::{
     frontend::api::{
-        ExtendedGetRequest, ExtendedPublishRequest, FileId, GetOptions, GetRequest, PublishOptions, build_router,
+        build_router,
         openapi::generate,
         routes::{REQUEST_HEADER, build_token_router},
     },
@@ -105,17 +105,6 @@ fn other_wrong_requests_get_the_promised_form_too() {
             assert_eq!(send(&router, "post", "/v1/cache/empty", &Value::Null, body).await.0, StatusCode::OK);
         }
     });
-}
-
-#[test]
-fn the_requests_of_released_programs_have_only_known_fields() {
-    let file = Some(FileId { device: 1, inode: 2 });
-    let publish = serde_json::to_vec(&ExtendedPublishRequest { file, ..Default::default() }).unwrap();
-    assert_eq!(read_json::<PublishOptions>(&publish).unwrap().file, file);
-    let get = GetRequest { target: "a".into(), output: "/b".into(), overwrite: true, allow_weak: true };
-    let mut get = serde_json::to_value(ExtendedGetRequest { timeout_ms: Some(1), ..get.into() }).unwrap();
-    get["folder"] = json!({ "device": 1, "inode": 2, "is_writable": true });
-    assert!(read_json::<GetOptions>(get.to_string().as_bytes()).unwrap().folder.unwrap().is_writable);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    config::{CONFIG_FILE, Overrides, Settings},
+    config::{CONFIG_FILE, Config, Overrides},
     formats::codes::circle::Pasted,
     frontend::{
         api::{Client, Invitation, socket_path},
@@ -19,7 +19,7 @@ use crate::{
             data_dir::{claim, is_running},
         },
         demo::{Transport, check_descriptors, choose_listen_address, create_folder},
-        foreground::run::run_with_metrics,
+        foreground,
         output::Output,
     },
     node::membership::found_circle,
@@ -100,9 +100,9 @@ async fn start(folder: &Path, count: usize, transport: Transport, nodes: &mut No
 }
 
 async fn start_node(data_dir: &Path, nodes: &mut Nodes) -> Result<(), Problem> {
-    let settings = Settings::load(data_dir, Overrides::default())?;
+    let settings = Config::load(data_dir, Overrides::default())?;
     let own_dir = data_dir.to_owned();
-    nodes.spawn(async move { run_with_metrics(&own_dir, settings, Output::discard(), None, Router::new()).await });
+    nodes.spawn(async move { foreground::run::run(&own_dir, settings, Output::discard(), None, Router::new()).await });
     while !is_running(data_dir) {
         nodes.try_join_next().transpose()?.transpose()?;
         sleep(START_CHECK_INTERVAL).await;

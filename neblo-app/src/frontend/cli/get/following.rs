@@ -10,7 +10,7 @@ use super::{Get, PATIENCE, TIMEOUT, is_read_by_person, printer::Printer, stop};
 use crate::{
     formats::codes::follow::FollowLink,
     frontend::{
-        api::{Client, GetEvent, GetOptions, cut_off},
+        api::{Client, GetEvent, GetRequest, cut_off},
         cli::Env,
     },
     problem::{Code, Problem},
@@ -82,7 +82,7 @@ impl Get {
         env.ask_about_small_circle(&client, self.allow_weak).await?;
         let destination = self.look_at(env, into).await?;
         let request =
-            GetOptions { target: link.to_string(), ..self.write_options(into, Some(&destination), is_kept, TIMEOUT)? };
+            GetRequest { target: link.to_string(), ..self.write_options(into, Some(&destination), is_kept, TIMEOUT)? };
         let mut events = client.lines("/v1/follow", &request).await?;
         let patience = self.timeout.map_or(PATIENCE, Duration::from_secs_f64);
         let mut deadline = Instant::now() + patience;

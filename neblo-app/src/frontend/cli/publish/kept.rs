@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Env;
 use crate::{
-    frontend::api::{Client, CommandStatus, KeeperAnswer, ListedPublication, NodeUse},
+    frontend::api::{Client, KeeperAnswer, ListedPublication, NodeUse, Status},
     problem::{Code, Problem},
 };
 
@@ -56,17 +56,16 @@ pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &[String]
             env.out.say("a keeper has a copy: you can close this computer");
             return Ok(());
         }
-        let status: CommandStatus = client.get("/v1/status").await?;
+        let status: Status = client.get("/v1/status").await?;
         if status.keepers == 0 {
             return Err(Problem::new(Code::NotFound, "it is published, but no other computer keeps copies")
                 .hint("on a computer that is always on: neblo keep 200GB"));
         }
         // It waits for those that a keeper takes, and names another one at the end.
         listed.retain(|it| it.copies == Some(0) || it.awaits_previews);
-        // A node of release 0.2.2 does not tell.
-        let read =
-            |it: &ListedPublication| it.keeper_answer.or((status.keepers_here > 0).then_some(KeeperAnswer::Unknown));
-        let Some((answer, name)) = listed.iter().map(|it| (read(it), &it.publication.name)).max() else { continue };
+        let Some((answer, name)) = listed.iter().map(|it| (it.keeper_answer, &it.publication.name)).max() else {
+            continue;
+        };
         let is_sending = answer > Some(KeeperAnswer::Declined) && client.get::<NodeUse>("/v1/use").await?.uploads > 0;
         if std::mem::replace(&mut last_answer, answer) != answer || is_sending {
             since = Instant::now();

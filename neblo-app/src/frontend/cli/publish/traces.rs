@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::{
     formats::units::human,
     frontend::{
-        api::{Client, ListedPublication, PublishOptions},
+        api::{Client, ListedPublication, PublishRequest},
         cli::{
             Env,
             ask::{Answered, ask},
@@ -21,7 +21,7 @@ const LOSES_TIME: &str =
     "note: a cleaned copy does not say when photos and films were taken; to keep that, use --clean --keep-time";
 
 /// Says beforehand that `--clean` removes the time taken, unless the user has chosen.
-pub(super) async fn warn_of_lost_time(env: &Env, client: &Client, options: &PublishOptions) -> Result<(), Problem> {
+pub(super) async fn warn_of_lost_time(env: &Env, client: &Client, options: &PublishRequest) -> Result<(), Problem> {
     let published: Vec<ListedPublication> = client.get("/v1/publications").await?;
     if options.keep_time.is_some() || published.iter().any(|it| it.keeps_time && it.source_path() == options.path) {
         return Ok(());
@@ -43,7 +43,7 @@ pub(super) async fn warn_of_lost_time(env: &Env, client: &Client, options: &Publ
 pub(super) async fn ask_about_traces(
     env: &Env,
     client: &Client,
-    options: &PublishOptions,
+    options: &PublishRequest,
     warned: &mut BTreeSet<String>,
 ) -> Result<bool, Problem> {
     if !env.out.is_watched() || options.no_clean {

@@ -10,12 +10,12 @@ use serde::Serialize;
 
 use super::{commands::Commands, leaving::take_all_back};
 use crate::{
-    config::{Overrides, Settings},
+    config::{Config, Overrides},
     formats::codes::circle::Pasted,
     frontend::{
         api::{
-            AcceptedAddresses, AddressRequest, Client, CommandStatus, ErrorResponse, KeepRequest, KeeperStatus,
-            ListedPublication, NodeNeed, PageAddress,
+            AcceptedAddresses, AddressRequest, Client, ErrorResponse, KeepRequest, KeeperStatus, ListedPublication,
+            NodeNeed, PageAddress, Status,
             requests::{get, post},
         },
         cli::{
@@ -148,8 +148,8 @@ async fn join(State(calls): State<Arc<PageCalls>>, Json(text): Json<String>) -> 
             return Ok(Json(Some(PageAddress { address: "#friends".to_owned() })));
         }
     };
-    let status: CommandStatus = client.get("/v1/status").await?;
-    if network.secret != Settings::load(&calls.data_dir, Overrides::default())?.secret {
+    let status: Status = client.get("/v1/status").await?;
+    if network.secret != Config::load(&calls.data_dir, Overrides::default())?.secret {
         return Err(Problem::usage("this code is for another circle with the same name")
             .hint("leave this one first")
             .into());

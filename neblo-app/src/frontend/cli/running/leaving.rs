@@ -3,8 +3,7 @@
 use crate::{
     formats::units::describe_day,
     frontend::api::{
-        Client, CommandStatus, KeeperStatus, KeeperTrouble, KeptCause, ListedPublication, UnpublishOptions,
-        UnpublishResult,
+        Client, KeeperStatus, KeeperTrouble, KeptCause, ListedPublication, Status, UnpublishRequest, Unpublished,
     },
     problem::{Code, Problem},
     storage::traces::list_examples,
@@ -17,7 +16,7 @@ pub(super) async fn take_all_back(
     is_forced: bool,
 ) -> Result<(), Problem> {
     const WAIT: &str = "connect first, so that your node can take it back";
-    let status: CommandStatus = client.get("/v1/status").await?;
+    let status: Status = client.get("/v1/status").await?;
     let is_removed = status.circle.is_some_and(|circle| circle.is_removed);
     if !is_removed && status.ring.is_none_or(|ring| ring.successors == 0) {
         // No revocation would reach anybody.
@@ -26,8 +25,8 @@ pub(super) async fn take_all_back(
     }
     let mut kept = Vec::new();
     for it in listed {
-        let request = UnpublishOptions { target: it.publication.link.clone(), later: it.later.then_some(false) };
-        kept.extend(client.post::<UnpublishResult>("/v1/unpublish", &request).await?.still_kept);
+        let request = UnpublishRequest { target: it.publication.link.clone(), later: it.later.then_some(false) };
+        kept.extend(client.post::<Unpublished>("/v1/unpublish", &request).await?.still_kept);
     }
     let hint = match kept.iter().any(|it| it.cause == KeptCause::NotTold) {
         true => WAIT,

@@ -26,8 +26,8 @@ use super::{
     supervisor::restarts::cancel_restarts,
 };
 use crate::{
-    config::{Overrides, Settings},
-    frontend::{foreground::run::run_with_metrics, output::Output},
+    config::{Config, Overrides},
+    frontend::{foreground::run::run, output::Output},
     problem::Problem,
     storage::store::is_locked,
 };
@@ -36,7 +36,7 @@ use crate::{
 pub(super) async fn run_node(
     env: &Env,
     data_dir: &Path,
-    mut config: Settings,
+    mut config: Config,
     over: Overrides,
     metrics: Option<u16>,
 ) -> Result<(), Problem> {
@@ -53,7 +53,7 @@ pub(super) async fn run_node(
     loop {
         crash::reserve_room(data_dir);
         tokio::select! {
-            ended = run_with_metrics(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
+            ended = run(data_dir, config, env.out, metrics, calls.build_router()) => ended?,
             never = keep_log_short(data_dir) => match never {},
         }
         crash::forget(data_dir);
@@ -64,7 +64,7 @@ pub(super) async fn run_node(
             AfterStop::Restart => {}
             AfterStop::Accept(text) => calls.record_problem(accept(data_dir, &text, false, Output::discard()).err()),
         }
-        config = Settings::load(data_dir, over.clone())?;
+        config = Config::load(data_dir, over.clone())?;
     }
 }
 

@@ -3,7 +3,7 @@
 use neblo_behaviour::net::{Address, ListenOptions, Listener, Pause};
 
 use super::{friends::Friends, *};
-use crate::model::{ExposeRequest, GetOptions, KeepRequest};
+use crate::model::{ExposeRequest, GetRequest, KeepRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -27,7 +27,7 @@ fn a_listener_returns_with_its_node_and_a_lost_port_says_that_it_waits() {
         }
         let mut owner = friends.pop().unwrap();
         listen(&owner).await.ready().await.unwrap();
-        let request = ExposeRequest { to: "8080".into(), allow_weak: false };
+        let request = ExposeRequest { to: "8080".into(), allow_weak: false, pause: None };
         let port: Address =
             owner.node().service().tunnels.expose(request.into()).await.unwrap().address.parse().unwrap();
 
@@ -62,7 +62,7 @@ fn the_third_to_return_brings_its_port_back_although_the_others_follow_at_once()
     neblo_testing::run(async |net| {
         let (friends, nodes) = Friends::found(&net).await;
         nodes[2].handle().ready().await.unwrap();
-        let request = ExposeRequest { to: "8080".into(), allow_weak: false };
+        let request = ExposeRequest { to: "8080".into(), allow_weak: false, pause: None };
         let exposed = nodes[2].node().service().tunnels.expose(request.into()).await.unwrap();
         futures::future::join_all(nodes.into_iter().map(Files::leave)).await;
 
@@ -86,7 +86,7 @@ fn a_download_that_has_waited_for_an_hour_notices_its_publisher_within_a_minute(
         let publisher = nodes.pop().unwrap();
         let target = publisher.publish(&source).await.unwrap();
         publisher.leave().await;
-        let options = GetOptions { target, output: output.display().to_string(), waits: true, ..GetOptions::default() };
+        let options = GetRequest { target, output: output.display().to_string(), waits: true, ..GetRequest::default() };
         let (events, _reader) = tokio::sync::mpsc::channel(1_024);
         nodes[1].node().service().downloads.get(options, events).await.unwrap_err();
 

@@ -11,7 +11,7 @@ use self::liar::{Liar, Lie};
 use super::*;
 use crate::{
     formats::codes::link::Link,
-    model::{GetOptions, KeepRequest},
+    model::{GetRequest, KeepRequest},
 };
 
 const KEEPER: usize = 0;
@@ -125,7 +125,7 @@ fn the_last_photo_does_not_wait_and_a_withdrawal_ends_a_growing_copy() {
         let began = net.elapsed();
         let output = circle.locate("last").display().to_string();
         circle.nodes[3]
-            .get_once(GetOptions { target: last, output, ..GetOptions::default() }, &mut |_, _| {})
+            .get_once(GetRequest { target: last, output, ..GetRequest::default() }, &mut |_, _| {})
             .await
             .unwrap();
         assert!(fs::read(circle.locate("last")).unwrap() == fs::read(album.join("39")).unwrap());

@@ -18,7 +18,7 @@ use crate::{
             unlisted::write_unlisted,
         },
     },
-    model::GetOptions,
+    model::GetRequest,
     streams::transfer::{
         RateLimiter, ServeOptions,
         keeping::{WITH_A_LEASE, receive_lease},
@@ -120,7 +120,7 @@ fn nobody_learns_an_unlisted_root_by_copying_its_row() {
             let _row = circle.offer(|key| write_unlisted(&root, if is_copied { &[9; 32] } else { key })).await;
             let target = Metadata::file("note".into(), root, 4).link(circle.network()).to_string();
             let output = circle.dir.path().join(hex::encode(root)).display().to_string();
-            let options = GetOptions { target, output, timeout_ms: Some(10_000), ..GetOptions::default() };
+            let options = GetRequest { target, output, timeout_ms: Some(10_000), ..GetRequest::default() };
             assert_eq!(opens_stream(&circle, circle.user.get_once(options, &mut |_, _| {})).await, !is_copied);
         }
     });

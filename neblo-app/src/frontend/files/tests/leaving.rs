@@ -1,7 +1,7 @@
 //! Tests what a node does before it leaves.
 
 use super::{friends::Friends, *};
-use crate::model::{KeepRequest, PublishOptions};
+use crate::model::{KeepRequest, PublishRequest};
 
 async fn list_copies(keeper: &Files) -> Vec<String> {
     let report = keeper.node().service().keeper.report().await.unwrap();
@@ -21,7 +21,7 @@ fn leaving_takes_back_a_deleted_file_for_later_and_completes_the_database() {
             let source = friends.dir.path().join(name);
             fs::write(&source, name).unwrap();
             let options =
-                PublishOptions { path: source.display().to_string(), later: Some(true), ..Default::default() };
+                PublishRequest { path: source.display().to_string(), later: Some(true), ..Default::default() };
             let (events, _reader) = tokio::sync::mpsc::channel(1_024);
             service.publications.publish(options, events).await.unwrap();
         }

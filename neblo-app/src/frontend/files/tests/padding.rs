@@ -8,9 +8,10 @@ use super::stand_in::{Circle, CountedContent};
 use super::*;
 use crate::{
     formats::metadata::Metadata,
-    model::{GetOptions, KeepRequest},
+    model::{GetRequest, KeepRequest},
     storage::content::{Content, GROUP, Manifest, ManifestEntry},
-    streams::transfer::{EarlyRequest, RateLimiter, ServeOptions, serve_early},
+    storage::disks::Disk,
+    streams::transfer::{EarlyRequest, RateLimiter, ServeOptions, serve_from},
 };
 
 /// So many bytes fill 33 records, and the next step has 36.
@@ -32,7 +33,14 @@ async fn check_padding(
         let (stream, early) = circle.incoming.lock().await.next().await.unwrap().accept_early().await.unwrap();
         let upload = RateLimiter::with_clock(None, circle.stand_in.handle().clock().clone());
         let options = ServeOptions { upload, ..ServeOptions::default() };
-        serve_early(stream, EarlyRequest::decode(&early, content.root()), Arc::new(content.clone()), options).await
+        serve_from(
+            &Disk::default(),
+            stream,
+            EarlyRequest::decode(&early, content.root()),
+            Arc::new(content.clone()),
+            options,
+        )
+        .await
     };
     let fetching = async {
         fetch(metadata.link(circle.network()).to_string()).await;
@@ -70,7 +78,7 @@ fn a_saved_a_piped_and_a_viewed_file_are_padded_without_a_pause() {
         assert!(check_padding(&circle, create_file(1), save).await);
 
         let pipe = async |target: String| {
-            user.get_once(GetOptions { target, stream: true, ..GetOptions::default() }, &mut |_, _| {}).await.unwrap();
+            user.get_once(GetRequest { target, stream: true, ..GetRequest::default() }, &mut |_, _| {}).await.unwrap();
         };
         assert!(check_padding(&circle, create_file(2), pipe).await);
 

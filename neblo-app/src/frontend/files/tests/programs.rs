@@ -94,7 +94,7 @@ impl Member<'_> {
         let service = self.node.as_ref().unwrap().node().service().clone();
         let ended = CancellationToken::new();
         self.api = Some(ended.clone().drop_guard());
-        tasks::spawn(api::serve(api::bind(&self.data).unwrap(), service, ended.cancelled_owned()));
+        tasks::spawn(api::server::serve(api::bind(&self.data).unwrap(), service, ended.cancelled_owned()));
         neblo_client::Node::open(&self.data).await.unwrap()
     }
 }

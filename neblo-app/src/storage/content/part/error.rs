@@ -10,7 +10,7 @@ use crate::{problem::NextStep, storage::content::SliceError};
 /// The reason why a download cannot start, continue or finish. Verified data stays in the part file.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "some fields explain themselves")]
-pub enum PartError {
+pub(crate) enum PartError {
     /// The destination exists.
     #[error("{} exists already", path.display())]
     TargetExists {

@@ -22,12 +22,12 @@ pub(crate) fn is_partial(name: &OsStr) -> bool {
 }
 
 /// Path of a file's partial data.
-pub fn part_file(destination: &Path, root: &Root) -> Result<PathBuf, PartError> {
+pub(crate) fn part_file(destination: &Path, root: &Root) -> Result<PathBuf, PartError> {
     Ok(part_and_ranges(destination, root)?.0)
 }
 
 /// Path of a folder's partial data. It contains the root, so that files of different contents never mix.
-pub fn part_folder(destination: &Path, root: &Root) -> Result<PathBuf, PartError> {
+pub(crate) fn part_folder(destination: &Path, root: &Root) -> Result<PathBuf, PartError> {
     Ok(beside(destination, &with_root(name(destination)?, root), PART))
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn list_parts(destination: &Path, root: &Root) -> Vec<PathBuf> {
 }
 
 /// Follows symbolic links, even if the last target is missing. Like `cp` and `curl`, a download writes the target and keeps the link.
-pub fn through_links(path: &Path) -> PathBuf {
+pub(crate) fn through_links(path: &Path) -> PathBuf {
     let mut path = path.to_owned();
     // Linux follows the same number of links.
     for _ in 0..40 {

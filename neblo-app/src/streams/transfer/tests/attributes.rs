@@ -13,8 +13,7 @@ impl Sources for Ready {
         self.0.take().ok_or_else(|| NoMoreSources { why: "there was one".into() })
     }
 
-    // Programs for version 0.1 use this name.
-    fn ended(&mut self, end: &StreamEnd) {
+    fn report_end(&mut self, end: &StreamEnd) {
         self.1 = Some(end.to_string());
     }
 }

@@ -90,7 +90,11 @@ fn a_collection_arrives_over_one_stream() {
         }
         let data_dir = tempfile::tempdir().unwrap();
         let outboards = Outboards::open(data_dir.path()).unwrap();
-        let hashed = walk(source.path()).unwrap().hash(&outboards, &mut |_| ControlFlow::Continue(())).unwrap();
+        let hashed = walk(source.path())
+            .unwrap()
+            .clone()
+            .hash_files(Some(&outboards), &mut |_| ControlFlow::Continue(()))
+            .unwrap();
         let mut contents: Vec<Arc<dyn Content>> = vec![Arc::new(MemoryContent::new(hashed.manifest.clone()))];
         for file in &hashed.files {
             contents.push(outboards.open_source(&file.path, &file.entry.root, file.fingerprint).unwrap());
@@ -98,7 +102,7 @@ fn a_collection_arrives_over_one_stream() {
         let mut fetcher = Fetcher::new(Publishers::new(&net, [Shelf::of(contents)]), options(&net));
         let len = hashed.manifest.len() as u64;
         let cancel = CancellationToken::new();
-        let bytes = fetch_bytes(&mut fetcher, hashed.root, len, MAX_MANIFEST, &cancel).await.unwrap();
+        let (bytes, _) = fetch_with_attributes(&mut fetcher, hashed.root, len, MAX_MANIFEST, &cancel).await.unwrap();
         let target = tempfile::tempdir().unwrap();
         for entry in Manifest::decode(&bytes).unwrap().files() {
             let path = target.path().join(&entry.path);

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite};
+use neblo_behaviour::net::layers::{ResumableStream, StreamSupply};
 use tokio_util::compat::Compat;
 
 use super::*;
@@ -70,12 +71,14 @@ impl Resumable {
     /// The first stream carries so many bytes.
     fn start(endpoint: Endpoint, carries: usize) -> Self {
         let (near, far) = cuttable(carries);
-        let ((near, here), (far, there)) = (LastingStream::new(near), LastingStream::new(far));
+        let ((near, here), (far, there)) = (ResumableStream::new(near), ResumableStream::new(far));
         tasks::spawn(accept(far, move |connection| {
             let endpoint = endpoint.clone();
             tasks::spawn(async move { forward(connection, endpoint.connect().await?, &unlimited()).await });
         }));
-        Self { tunnel: Tunnel::lasting(near), here, there }
+        let (driver, connection) = Driver::new_resumable(near, Mode::Client, Clock::system());
+        tasks::spawn(driver.run());
+        Self { tunnel: Tunnel::adopt(connection), here, there }
     }
 
     /// Replaces each stream that is cut with one that carries `carries` bytes.
@@ -172,7 +175,7 @@ async fn connections_break_if_nothing_replaces_a_stream() {
 async fn the_last_bytes_arrive_although_the_stream_is_cut_while_it_closes() {
     for carries in [15, 25, 60] {
         let (near, far) = cuttable(carries);
-        let ((mut near, mut here), (mut far, there)) = (LastingStream::new(near), LastingStream::new(far));
+        let ((mut near, mut here), (mut far, there)) = (ResumableStream::new(near), ResumableStream::new(far));
         let writing = async {
             futures::AsyncWriteExt::write_all(&mut near, &[7; 50]).await.unwrap();
             futures::AsyncWriteExt::close(&mut near).await.unwrap();

@@ -15,8 +15,8 @@ use super::checker::{Choices, Fact, History};
 use crate::{
     formats::metadata::Metadata,
     model::{
-        AdoptRequest, DraftFile, KeepRequest, KeptCause, PublishEvent, PublishOptions, SaveCopyRequest,
-        UnpublishOptions,
+        AdoptRequest, DraftFile, KeepRequest, KeptCause, PublishEvent, PublishRequest, SaveCopyRequest,
+        UnpublishRequest,
     },
     node::Service,
     storage::{content::find_root, index::KeepingRow},
@@ -205,7 +205,7 @@ impl Year<'_> {
         fs::File::options().write(true).open(path).unwrap().set_modified(date).unwrap();
     }
 
-    async fn publish(&mut self, name: &str, options: PublishOptions) {
+    async fn publish(&mut self, name: &str, options: PublishRequest) {
         let path = self.locate_album(name);
         let (events, mut lines) = tokio::sync::mpsc::channel(1_000);
         // The user agrees to weak anonymity only if the node needs that.
@@ -213,7 +213,7 @@ impl Year<'_> {
         let has_keeper = KEEPERS.into_iter().any(|keeper| self.nodes.contains_key(&keeper));
         let has_right_clock = self.wrong_clock != Some(self.albums[name].publisher);
         let is_calm = !allow_weak && has_right_clock && (has_keeper || !self.albums[name].is_for_later);
-        let options = PublishOptions { path: path.display().to_string(), allow_weak, ..options };
+        let options = PublishRequest { path: path.display().to_string(), allow_weak, ..options };
         let publications = self.service(self.albums[name].publisher).publications;
         let result = if self.albums[name].is_dropped {
             let draft = publications.begin_draft(name).await.unwrap();
@@ -243,7 +243,7 @@ impl Year<'_> {
         self.note(name, Fact::Published { files, is_calm });
     }
 
-    async fn publish_first_version(&mut self, name: &str, options: PublishOptions) {
+    async fn publish_first_version(&mut self, name: &str, options: PublishRequest) {
         let is_for_later = options.later == Some(true);
         let choices = Choices {
             batch: is_for_later.then(|| BatchSchedule::default().find_next(self.now())),
@@ -259,11 +259,11 @@ impl Year<'_> {
         let name = format!("album{}", self.count("an album"));
         self.albums.insert(name.clone(), Album { publisher, is_dropped: way == Way::Dropped, ..Album::default() });
         ["a.txt", "b.txt", "c.txt"].into_iter().for_each(|file| self.write_file(&name, file));
-        let options = PublishOptions {
+        let options = PublishRequest {
             later: (way == Way::Later).then_some(true),
             no_copies: way == Way::WithoutCopies,
             no_dates: self.rng.random(),
-            ..PublishOptions::default()
+            ..PublishRequest::default()
         };
         self.publish_first_version(&name, options).await;
         if way == Way::Dropped {
@@ -295,12 +295,12 @@ impl Year<'_> {
         self.albums.insert(name.clone(), Album { publisher, ..Album::default() });
         self.write_file(&name, "a.txt");
         fs::write(self.locate_album(&name).join("film"), name.repeat(100_000)).unwrap();
-        let options = PublishOptions {
+        let options = PublishRequest {
             later: (number % 4 == 2).then_some(true),
             no_copies: number % 4 == 3,
             unlisted: number.is_multiple_of(4),
             no_dates: true,
-            ..PublishOptions::default()
+            ..PublishRequest::default()
         };
         self.publish_first_version(&name, options).await;
         if self.albums[&name].is_unpublished {
@@ -320,11 +320,11 @@ impl Year<'_> {
         let mut later = self.albums[name].is_for_later.then(|| self.rng.random());
         let (publications, target) =
             (self.service(self.albums[name].publisher).publications.clone(), self.albums[name].link.clone());
-        let mut result = publications.unpublish(UnpublishOptions { target: target.clone(), later }).await;
+        let mut result = publications.unpublish(UnpublishRequest { target: target.clone(), later }).await;
         if later == Some(true) && result.is_err() && self.nodes.len() < ENOUGH_MEMBERS {
             // Among so few, the command offers `--now`.
             later = Some(false);
-            result = publications.unpublish(UnpublishOptions { target, later }).await;
+            result = publications.unpublish(UnpublishRequest { target, later }).await;
         }
         let result = result.unwrap();
         println!("{}: unpublish {name}, later: {later:?}: {:?}", self.now(), result.still_kept);
@@ -365,7 +365,7 @@ impl Year<'_> {
         println!("{}: {name} has {:?}", self.now(), list_names(&folder));
         self.service(self.albums[name].publisher).publications.check_publications().await;
         if folder.exists() && self.rng.random() {
-            self.publish(name, PublishOptions { again: true, ..PublishOptions::default() }).await;
+            self.publish(name, PublishRequest { again: true, ..PublishRequest::default() }).await;
         }
     }
 
