@@ -88,7 +88,7 @@ impl Config {
             without_vpn: false,
             lan: false,
             subgroup_size: USUAL_SUBGROUP_SIZE,
-            join_cost: neblo_behaviour::protocol::cost::USUAL_JOIN_COST,
+            join_cost: neblo_protocol::cost::USUAL_JOIN_COST,
             paths: Paths::default(),
             limits: Limits::default(),
             ipfs: Ipfs::default(),
@@ -289,7 +289,7 @@ impl Config {
             return Err(Problem::usage(format!("a subgroup of {} members is not possible", self.subgroup_size))
                 .hint("choose a subgroup size from 2 to 150, the default is 75"));
         }
-        if self.join_cost > neblo_behaviour::protocol::cost::MAX_JOIN_COST {
+        if self.join_cost > neblo_protocol::cost::MAX_JOIN_COST {
             return Err(Problem::usage(format!("join_cost = {} would take hours", self.join_cost))
                 .hint("choose from 0 to 30 bits, the same as the whole network; the default is 20"));
         }

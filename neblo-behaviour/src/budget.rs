@@ -1,9 +1,4 @@
-//! One limit for the memory of all buffers that others can fill.
-//!
-//! Each connection has an [`Account`], and each account belongs to one person. While the sum is below the limit, nobody is held back. Above
-//! it, the person who holds most loses their largest account.
-//!
-//! A node counts its [anonymous connections](crate::net) here. `neblo-host` adds its connections to peers, with the hidden items.
+//! Counts the buffers that others can fill. Each connection has an [`Account`], and each account belongs to one person.
 
 pub(crate) mod frames;
 mod multiplexer;
@@ -17,25 +12,25 @@ use std::task::Context;
 
 use futures::task::AtomicWaker;
 use libp2p_identity::PeerId;
+use neblo_protocol::{circle::Party, prefix::Prefix};
 use parking_lot::Mutex;
 
 pub use self::multiplexer::{MultiplexedStream, Multiplexer};
-#[doc(hidden)]
 pub use self::revocable::Revocable;
 use self::revocable::Revoke;
-use crate::protocol::{circle::Party, prefix::Prefix};
 
 /// Bytes that a connection needs without any stream: mostly three buffers of Noise.
-#[doc(hidden)]
 pub const CONNECTION: usize = 128 * 1024;
 /// The same for a stream.
-#[doc(hidden)]
 pub const STREAM: usize = 8 * 1024;
 /// Most bytes into which the reader of a stream copies. A relay's buffer grows to this size.
-#[doc(hidden)]
 pub const COPY_BUFFER: usize = 64 * 1024;
 
-/// The limit, and those who share it. Cheap to clone. The default is 512 MiB.
+/// One limit for the memory of all buffers that others can fill. Cheap to clone. The default is 512 MiB.
+///
+/// While their sum is below the limit, nobody is held back. Above it, the person who holds most loses their largest connection.
+///
+/// A node counts its [anonymous connections](crate::net) here. `neblo-host` adds its connections to peers.
 #[derive(Clone, Debug)]
 pub struct MemoryBudget(Arc<Pool>);
 
@@ -56,7 +51,6 @@ struct Ledger {
 
 /// Those who count as one person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub enum Owner {
     /// A person of a circle, or a node at a private address.
@@ -90,45 +84,39 @@ impl PartialEq for MemoryBudget {
 
 impl Eq for MemoryBudget {}
 
-// Counters and lists stay whole in a panic.
-impl std::panic::UnwindSafe for MemoryBudget {}
-impl std::panic::RefUnwindSafe for MemoryBudget {}
-
 impl MemoryBudget {
     /// Creates a budget of so many bytes.
     pub fn new(limit: usize) -> Self {
         Self(Arc::new(Pool { limit, ..Pool::default() }))
     }
 
-    /// Returns the bytes that all accounts may hold together.
+    /// Returns the bytes that all connections may hold together.
     pub fn limit(&self) -> usize {
         self.0.limit
     }
 
-    /// Returns the bytes that all accounts hold now.
+    /// Returns the bytes that all connections hold now.
     pub fn used(&self) -> usize {
         self.0.used.load(Relaxed)
     }
 
-    /// Returns how many accounts were cut off since the start.
+    /// Returns how many connections were cut off since the start.
     pub fn cuts(&self) -> u64 {
         self.0.cuts.load(Relaxed)
     }
 
     /// Opens an account for an anonymous peer. Nobody can tell such peers apart, so all accounts of one `service` count as one person.
-    pub fn open_anonymous(&self, service: [u8; 32]) -> Account {
+    pub(crate) fn open_anonymous(&self, service: [u8; 32]) -> Account {
         self.open(Subject::Service(service))
     }
 
     /// Opens an account for a connection to a peer.
-    #[doc(hidden)]
-    pub fn open_for(&self, peer: PeerId) -> Account {
+    pub(crate) fn open_for(&self, peer: PeerId) -> Account {
         self.open(Subject::Peer(peer))
     }
 
     /// Says to whom the connected members belong. All other peers count as one stranger.
-    #[doc(hidden)]
-    pub fn set_owners(&self, owners: BTreeMap<PeerId, Owner>) {
+    pub(crate) fn set_owners(&self, owners: BTreeMap<PeerId, Owner>) {
         self.0.ledger.lock().owners = owners;
     }
 
@@ -230,14 +218,12 @@ impl Account {
     }
 
     /// Enforces the limit, and fails if this account is cut off.
-    #[doc(hidden)]
     pub fn check(&self) -> io::Result<()> {
         self.0.pool.enforce();
         if self.is_cut_off() { Err(explain_cut()) } else { Ok(()) }
     }
 
     /// The same, and wakes this task if that happens later.
-    #[doc(hidden)]
     pub fn watch(&self, cx: &Context<'_>) -> io::Result<()> {
         self.0.task.register(cx.waker());
         self.check()

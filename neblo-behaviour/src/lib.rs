@@ -1,12 +1,15 @@
 #![deny(missing_docs)]
 #![cfg_attr(feature = "swarm", doc = include_str!("../README.md"))]
 #![cfg_attr(feature = "swarm", doc = include_str!("../OVERLAY.md"))]
-#![cfg_attr(not(feature = "swarm"), doc = "The pure protocol of NEBLO, without the binding to libp2p.")]
+#![cfg_attr(not(feature = "swarm"), doc = "The settings and addresses of NEBLO, without the binding to libp2p.")]
 
 #[cfg(feature = "swarm")]
-pub mod budget;
+mod budget;
 #[cfg(feature = "swarm")]
 pub mod gossip;
+#[cfg(feature = "swarm")]
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "swarm")]
 pub mod net;
 #[cfg(feature = "swarm")]
@@ -16,13 +19,23 @@ pub mod swarm;
 #[cfg(feature = "swarm")]
 pub mod topic;
 
-#[doc(inline)]
-pub use neblo_protocol as protocol;
-#[cfg(feature = "sim")]
-#[doc(inline)]
-pub use neblo_sim as sim;
-pub use protocol::interface::{Failure, Migration, Ownership, Passage, Recipients, Regeneration, Role};
-pub use protocol::{AddrRange, Config, Mechanism, OverlayAddr, PathPolicy, ReturnWay, address, address::in_range};
+/// Rules of the protocol that a program can apply itself.
+pub mod protocol {
+    /// Where the copies of a message go.
+    pub mod messaging {
+        pub use neblo_protocol::interface::{originals, placement};
+    }
+}
+
+#[cfg(feature = "swarm")]
+pub use budget::MemoryBudget;
+pub use neblo_protocol::interface::{
+    FIRST_USER_PORT, Failure, MAX_COPIES, MAX_PAYLOAD, MAX_PUBLICATION, Migration, Ownership, Passage, Recipients,
+    Regeneration, Role,
+};
+pub use neblo_protocol::{
+    AddrRange, Config, Mechanism, OverlayAddr, PathPolicy, ReturnWay, address::in_range, config::Resources,
+};
 #[cfg(feature = "swarm")]
 pub use swarm::{
     AnonymousStream, Ask, Behaviour, Clock, Delivery, Event, Handle, RangeChange, Responder, ResponseHandle, Service,

@@ -2,15 +2,15 @@
 //! registry's payloads, or encrypted between a path's owner and its leader.
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::directory::LeaderLookup;
-use neblo_behaviour::protocol::leader_rpc::{
+use neblo_protocol::directory::LeaderLookup;
+use neblo_protocol::leader_rpc::{
     Announce, Announced, Declined, Envelope, Hits, Incoming, LeaderReply, LeaderRequest, Lookup, Renew, Renewed,
     Resolve, Resolved, Resume, SealedResolve, Vouch, Withdraw,
 };
-use neblo_behaviour::protocol::node::{FingerAsk, Locate, RegenerateAsk, RingRequest};
-use neblo_behaviour::protocol::paper::PaperCast;
-use neblo_behaviour::protocol::seal::Keys;
-use neblo_behaviour::protocol::subgroup::{FindRows, RegistryRequest, Rows, Unregister};
+use neblo_protocol::node::{FingerAsk, Locate, RegenerateAsk, RingRequest};
+use neblo_protocol::paper::PaperCast;
+use neblo_protocol::seal::Keys;
+use neblo_protocol::subgroup::{FindRows, RegistryRequest, Rows, Unregister};
 
 use neblo_behaviour::AddrRange;
 

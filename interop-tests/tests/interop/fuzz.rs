@@ -3,15 +3,15 @@
 use std::fmt::Debug;
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::WireError;
-use neblo_behaviour::protocol::directory::LeaderLookup;
-use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
-use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderReply};
-use neblo_behaviour::protocol::node::Frame;
-use neblo_behaviour::protocol::node::RingRequest;
-use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
-use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
 use neblo_fuzz::Run;
+use neblo_protocol::WireError;
+use neblo_protocol::directory::LeaderLookup;
+use neblo_protocol::interface::{Hit, StreamHeader};
+use neblo_protocol::leader_rpc::{Envelope, LeaderReply};
+use neblo_protocol::node::Frame;
+use neblo_protocol::node::RingRequest;
+use neblo_protocol::paper::{Download, PaperCast, Reference};
+use neblo_protocol::subgroup::{RegistryRequest, Rows};
 
 use super::golden;
 

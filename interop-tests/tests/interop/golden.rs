@@ -6,16 +6,16 @@ use std::fs;
 use std::path::PathBuf;
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::WireError;
-use neblo_behaviour::protocol::cost::JoinCost;
-use neblo_behaviour::protocol::directory::LeaderLookup;
-use neblo_behaviour::protocol::interface::{Hit, StreamHeader};
-use neblo_behaviour::protocol::leader_rpc::{Envelope, LeaderReply, Resolved, SEALED_SIZES};
-use neblo_behaviour::protocol::node::Frame;
-use neblo_behaviour::protocol::node::RingRequest;
-use neblo_behaviour::protocol::paper::{Download, PaperCast, Reference};
-use neblo_behaviour::protocol::seal::{Keys, SEAL_OVERHEAD};
-use neblo_behaviour::protocol::subgroup::{RegistryRequest, Rows};
+use neblo_protocol::WireError;
+use neblo_protocol::cost::JoinCost;
+use neblo_protocol::directory::LeaderLookup;
+use neblo_protocol::interface::{Hit, StreamHeader};
+use neblo_protocol::leader_rpc::{Envelope, LeaderReply, Resolved, SEALED_SIZES};
+use neblo_protocol::node::Frame;
+use neblo_protocol::node::RingRequest;
+use neblo_protocol::paper::{Download, PaperCast, Reference};
+use neblo_protocol::seal::{Keys, SEAL_OVERHEAD};
+use neblo_protocol::subgroup::{RegistryRequest, Rows};
 
 use super::{frameless, samples};
 
@@ -288,6 +288,6 @@ fn golden_signatures_are_valid() {
     assert!(!newer.list_root().is_valid(&keys, leader));
     let row = samples::row();
     assert!(row.is_valid(&keys, &cost, samples::NOW));
-    let row = neblo_behaviour::protocol::subgroup::LeaderRow { term: row.term + 1, ..row };
+    let row = neblo_protocol::subgroup::LeaderRow { term: row.term + 1, ..row };
     assert!(!row.is_valid(&keys, &cost, samples::NOW));
 }

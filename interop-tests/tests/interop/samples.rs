@@ -6,40 +6,40 @@ use std::collections::BTreeMap;
 
 use ciborium::{Value, cbor};
 use libp2p::{PeerId, identity::Keypair};
-use neblo_behaviour::protocol::catalogue_rpc::{
+use neblo_behaviour::internal::SwarmKeys;
+use neblo_behaviour::{AddrRange, OverlayAddr};
+use neblo_protocol::catalogue_rpc::{
     AskPage, AskPages, CatalogueMessage, Difference, Follow, Overview, Page, PageName, ShelfHead, ShelfNews,
 };
-use neblo_behaviour::protocol::circle::{Chain, Pass, Removal};
-use neblo_behaviour::protocol::context::Contact;
-use neblo_behaviour::protocol::cost::{JoinCost, week_of};
-use neblo_behaviour::protocol::directory::{
+use neblo_protocol::circle::{Chain, Pass, Removal};
+use neblo_protocol::context::Contact;
+use neblo_protocol::cost::{JoinCost, week_of};
+use neblo_protocol::directory::{
     AskTableKey, CopiedPath, CopiedRow, DirectoryMessage, GonePath, LeaderHits, ResolveAnswer, ResolveAsk, SealedAsk,
     TableCopied, TableCopy, TableKey,
 };
-use neblo_behaviour::protocol::interface::{Hit, ShelfRow, StreamHeader};
-use neblo_behaviour::protocol::line_rpc::{Burst, Echo, LineMessage};
-use neblo_behaviour::protocol::link::LinkMessage;
-use neblo_behaviour::protocol::messaging::{Message, MessagingMessage, NoResponse, Request, Response};
-use neblo_behaviour::protocol::node::{Frame, Hello};
-use neblo_behaviour::protocol::paper::{
+use neblo_protocol::interface::{Hit, ShelfRow, StreamHeader};
+use neblo_protocol::line_rpc::{Burst, Echo, LineMessage};
+use neblo_protocol::link::LinkMessage;
+use neblo_protocol::messaging::{Message, MessagingMessage, NoResponse, Request, Response};
+use neblo_protocol::node::{Frame, Hello};
+use neblo_protocol::paper::{
     self, Content, Download, DownloadRequest, LookupResponse, PaperMessage, PathFailed, Publish, Reference, Replace,
     Table, TableRow, TotalPing,
 };
-use neblo_behaviour::protocol::path::{Bind, Broken, Down, Expect, Expecting, Mended, Open, Opened, PathMessage, Up};
-use neblo_behaviour::protocol::ring::{
+use neblo_protocol::path::{Bind, Broken, Down, Expect, Expecting, Mended, Open, Opened, PathMessage, Up};
+use neblo_protocol::ring::{
     Ask, Give, HandoverStep, Hear, Join, Joined, Neighbours, NotJoined, Notify, Nudge, Principal, RangeStart,
     RingMessage, Roster,
 };
-use neblo_behaviour::protocol::seal::Keys;
-use neblo_behaviour::protocol::subgroup::{
+use neblo_protocol::seal::Keys;
+use neblo_protocol::subgroup::{
     AskMembers, AskPasses, AskSubgroup, CompareRemovals, EquivocationProof, JoinSubgroup, Lead, LeaderHello, LeaderRow,
     LeaveSubgroup, MemberChange, MemberList, MoveTo, Moved, Passes, Redirect, Removals, Resources, SilentMember,
     Statement, SteppedDown, SubgroupInfo, SubgroupMessage, Suspect, Vote,
 };
-use neblo_behaviour::protocol::{Blob, List};
-use neblo_behaviour::protocol::{WireError, sealed_records};
-use neblo_behaviour::swarm::keys::SwarmKeys;
-use neblo_behaviour::{AddrRange, OverlayAddr};
+use neblo_protocol::{Blob, List};
+use neblo_protocol::{WireError, sealed_records};
 
 /// A time at which no statement has expired yet.
 pub(crate) const NOW: u64 = 1_800_000_000;

@@ -9,7 +9,7 @@ use std::{
 
 use neblo_platform::paths::find_real;
 
-pub(crate) use neblo_host::code::pasted::is_deceptive;
+pub(crate) use neblo_host::internal::pasted::is_deceptive;
 
 use crate::formats::{pasted::is_invisible, spelling::compose};
 

@@ -1,8 +1,8 @@
 //! Cleans up pasted codes, addresses and links after mail, chats and documents changed them.
 
-pub(crate) use neblo_host::code::pasted::clean;
-pub(crate) use neblo_host::code::pasted::{is_invisible, is_stray};
-use neblo_host::code::pasted::{plain_hyphen, remove_colours};
+pub(crate) use neblo_host::internal::pasted::clean;
+pub(crate) use neblo_host::internal::pasted::{is_invisible, is_stray};
+use neblo_host::internal::pasted::{plain_hyphen, remove_colours};
 
 /// Reverts escapes that web pages and shells add to a link, and removes colours and invisible characters.
 pub(crate) fn unescape(text: &str) -> String {

@@ -1,10 +1,10 @@
 //! Finds out what cuts a node off. Most often it is this computer or its network, and more nodes would not help then.
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::protocol::{circle::CIRCLE_HASH, client::AnonymitySet, cost::MAX_JOIN_COST};
-use neblo_behaviour::swarm::address::{ip, is_circuit};
+use neblo_behaviour::internal::address::{ip, is_circuit};
 use neblo_host::DialCause;
 use neblo_host::reachability::{Obstacle, Reached, Veto};
+use neblo_protocol::{circle::CIRCLE_HASH, client::AnonymitySet, cost::MAX_JOIN_COST};
 
 use super::{datadir::DataDir, integrity::IDENTITY_FILE, net::Net};
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use neblo_behaviour::protocol::interface::{Failure, Refusal};
+use neblo_protocol::interface::{Failure, Refusal};
 
 use crate::{
     problem::{Code, NextStep, NodeProblem},

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::protocol::{interface::Purpose, subgroup::Resources};
-use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::internal::address::is_circuit;
 use neblo_host::{Builder, DialCause, DialFailure, Host, OwnBehaviour};
+use neblo_protocol::{interface::Purpose, subgroup::Resources};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 

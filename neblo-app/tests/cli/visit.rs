@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use neblo_behaviour::internal::AddressExt;
 use neblo_behaviour::net::Address;
 
 use crate::harness::neblo;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use libp2p::PeerId;
-use neblo_behaviour::protocol::interface::Status;
 use neblo_behaviour::{Behaviour, Config, Failure, Handle, OverlayAddr};
+use neblo_protocol::interface::Status;
 use rand::seq::IndexedRandom;
 
 use crate::figures::Figures;

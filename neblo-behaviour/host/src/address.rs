@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address_policy::{Scope, classify};
+use neblo_behaviour::internal::address_policy::{Scope, classify};
 use serde::{Deserialize, Serialize};
 
 /// The place from which an address is reachable.

@@ -36,6 +36,7 @@ use libp2p::{
     mdns, ping, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
 };
+use neblo_behaviour::internal::SwarmConfigExt;
 use neblo_behaviour::swarm::SwarmConfig;
 
 use self::autonat::DialTests;

@@ -9,8 +9,11 @@
 mod peers;
 mod quic;
 
-pub use neblo_behaviour::budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};
-use neblo_behaviour::budget::{COPY_BUFFER, Owner, Revocable, STREAM};
+use neblo_behaviour::internal::budget::{COPY_BUFFER, Owner, Revocable, STREAM};
+pub(crate) use neblo_behaviour::{
+    MemoryBudget,
+    internal::budget::{Account, Charge, MultiplexedStream, Multiplexer},
+};
 
 pub(crate) use self::peers::PeerAccounts;
 pub(crate) use self::quic::QuicMuxer;

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use libp2p::{Multiaddr, TransportError, swarm::DialError};
-use neblo_behaviour::swarm::address_policy::Veto;
+use neblo_behaviour::internal::address_policy::Veto;
 use neblo_behaviour::swarm::circle::MAX_STEPS;
 
 /// A failure of a host.

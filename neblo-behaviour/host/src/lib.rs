@@ -11,6 +11,8 @@ pub mod code;
 mod error;
 mod folder;
 mod host;
+#[doc(hidden)]
+pub mod internal;
 mod membership;
 mod muxer;
 mod name_lookup;
@@ -28,16 +30,14 @@ mod tcp_congestion;
 mod transport;
 mod udp_sockets;
 
-pub use budget::{Account, Charge, MemoryBudget, MultiplexedStream, Multiplexer};
 pub use builder::Builder;
 pub use code::{AddressMessage, JoinCode, RecoveryText};
 pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;
 pub use host::{ActivityWatch, Host, Joined, Peer};
 pub use libp2p;
-pub use neblo_behaviour::{self, Failure, Handle, State, net, topic};
+pub use neblo_behaviour::{self, Failure, Handle, MemoryBudget, State, net, topic};
 pub use own_behaviour::OwnBehaviour;
 pub use post_files::PostFiles;
 pub use saved_state::SavedState;
 pub use storage::Storage;
-pub use yamux;

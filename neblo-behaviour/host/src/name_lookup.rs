@@ -13,7 +13,7 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use hickory_resolver::{TokioResolver, proto::rr::RData};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address_policy::{Network, serves_version, translate_for_nat64};
+use neblo_behaviour::internal::address_policy::{Network, serves_version, translate_for_nat64};
 use parking_lot::Mutex;
 
 use self::system::ask_system;
@@ -161,7 +161,7 @@ mod tests {
         },
     };
     use libp2p::PeerId;
-    use neblo_behaviour::swarm::address_policy::{Interface, InterfaceAddress};
+    use neblo_behaviour::internal::address_policy::{Interface, InterfaceAddress};
     use tokio::net::UdpSocket;
 
     use super::*;

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address::is_link_local;
-use neblo_behaviour::swarm::address_policy::{Interface, InterfaceAddress, Network, Recheck, Route, choose_pause};
+use neblo_behaviour::internal::address::is_link_local;
+use neblo_behaviour::internal::address_policy::{Interface, InterfaceAddress, Network, Recheck, Route, choose_pause};
 use netdev::interface::types::InterfaceType;
 use route_manager::RouteManager;
 use tokio::sync::{Notify, watch};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 #[doc(inline)]
-pub use neblo_behaviour::swarm::address_policy::{AddressReason, Obstacle, OwnAddress, Veto};
+pub use neblo_behaviour::internal::address_policy::{AddressReason, Obstacle, OwnAddress, Veto};
 
 /// How others reach a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::swarm::address::is_circuit;
-use neblo_behaviour::swarm::address_policy::choose_forgotten;
+use neblo_behaviour::internal::address::is_circuit;
+use neblo_behaviour::internal::address_policy::choose_forgotten;
 
 use crate::address::find_peer;
 

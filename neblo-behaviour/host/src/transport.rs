@@ -13,6 +13,7 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::transport::{Boxed, timeout::TransportTimeout};
 use libp2p::core::{Transport, muxing::StreamMuxerBox, upgrade::Version};
 use libp2p::{PeerId, noise, relay, tcp};
+use neblo_behaviour::internal::MemoryBudgetExt;
 use neblo_behaviour::swarm::QuicWindows;
 
 use self::bound_tcp::BoundTcp;

@@ -1,4 +1,5 @@
-//! The protocol without any I/O: no sockets, no clock and no randomness of its own. From libp2p it uses only the peer id.
+//! The protocol without any I/O: no sockets, no clock and no randomness of its own. From libp2p it uses only the peer id and the parser of
+//! addresses. This crate is internal. Programs use what `neblo-behaviour` exports from it.
 //!
 //! Nodes form a *ring*, on which each owns a range of addresses. They send each other messages there, and find a *subgroup* to join. Its
 //! leader indexes what the members publish, and asks all other leaders when a member searches. Members reach the leader over *paths* of

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use futures::channel::oneshot;
 use futures::future::{Either, select};
 use futures::{AsyncReadExt, AsyncWriteExt};
+use neblo_protocol::interface::{Announcement, Failure, Hit};
 use parking_lot::Mutex;
 
 use super::{ACCEPTED, Options};
-use crate::protocol::interface::{Announcement, Failure, Hit};
 use crate::swarm::{AnonymousStream, Finder, Handle};
 
 /// Most calls that wait at once. Further ones fail as overloaded.

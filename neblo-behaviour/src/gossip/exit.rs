@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{AsyncReadExt, AsyncWriteExt, Stream, StreamExt};
+use neblo_protocol::interface::{Announcement, Failure};
+use neblo_protocol::rate::{Bucket, Limit};
 use parking_lot::Mutex;
 use rand::RngExt;
 
 use super::{ACCEPTED, Options};
-use crate::protocol::interface::{Announcement, Failure};
-use crate::protocol::rate::{Bucket, Limit};
 use crate::swarm::{Handle, IncomingStream, Offer};
 
 /// Messages that an exit reads or holds at once. Up to 32 further streams wait.

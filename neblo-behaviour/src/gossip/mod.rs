@@ -36,7 +36,8 @@
 mod author;
 mod exit;
 
-use crate::protocol::interface::{Announcement, Failure};
+use neblo_protocol::interface::{Announcement, Failure};
+
 use crate::swarm::Handle;
 use crate::swarm::handle::{NO_EXPIRY, check_name};
 

@@ -49,20 +49,17 @@ impl From<AddressError> for std::io::Error {
 
 impl Address {
     /// Creates the address of the publication with this key.
-    #[doc(hidden)]
-    pub fn new(key: [u8; 32], password: Option<Password>) -> Self {
+    pub(crate) fn new(key: [u8; 32], password: Option<Password>) -> Self {
         Self { key, password }
     }
 
     /// Returns the key of its publication.
-    #[doc(hidden)]
-    pub fn key(&self) -> [u8; 32] {
+    pub(crate) fn key(&self) -> [u8; 32] {
         self.key
     }
 
     /// Returns the password. That of a listed service is all zeros.
-    #[doc(hidden)]
-    pub fn password(&self) -> Password {
+    pub(crate) fn password(&self) -> Password {
         self.password.unwrap_or_default()
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::channel::oneshot;
 use futures::future::{Either, select};
+use neblo_protocol::interface::Failure;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, watch};
 
 use super::control::Control;
@@ -14,7 +15,6 @@ use super::pause::CallerGate;
 use super::resumable::{Status, StreamState};
 use super::stats::ConnectionStats;
 use super::stream::{OpenRequest, Stream, StreamGuard};
-use crate::protocol::interface::Failure;
 use crate::swarm::open_connections::{Close, CloseOrder};
 
 /// How a connection has ended.
@@ -91,8 +91,7 @@ impl Connection {
     }
 
     /// Opens a stream, unless 256 are open or the connection has ended.
-    #[doc(hidden)]
-    pub async fn try_open_stream(&self) -> Option<Stream> {
+    pub(crate) async fn try_open_stream(&self) -> Option<Stream> {
         self.open_with(self.control.outbound.clone().try_acquire_owned().ok()?).await
     }
 
@@ -165,16 +164,14 @@ impl Connection {
     }
 
     /// Returns the state of its anonymous stream.
-    #[doc(hidden)]
-    pub fn stream_state(&self) -> StreamState {
+    pub(crate) fn stream_state(&self) -> StreamState {
         // The driver holds this lock until it knows why a stream has broken.
         let _outcome = self.outcome.borrow();
         if self.control.is_closed_by_peer() { StreamState::Ended } else { self.status.borrow().state }
     }
 
     /// Returns whether it has ended because it held too much memory. Free your own buffers for it then.
-    #[doc(hidden)]
-    pub fn is_over_budget(&self) -> bool {
+    pub(crate) fn is_over_budget(&self) -> bool {
         self.outcome.borrow().is_some_and(|outcome| outcome.end == End::OverBudget)
     }
 

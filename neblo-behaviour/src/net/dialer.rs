@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use futures::future::{Either, select, select_ok};
 use futures::{AsyncWriteExt, FutureExt, TryFutureExt};
+use neblo_protocol::backoff::Backoff;
+use neblo_protocol::interface::{Failure, Hit, Refusal};
 use rand::RngExt;
 use yamux::Mode;
 
@@ -17,8 +19,6 @@ use super::greeting::{EARLY, Message, Password, ResumeToken, derive_proof, send_
 use super::pause::CallerGate;
 use super::resumable::StreamSupply;
 use super::start::start_resumable;
-use crate::protocol::backoff::Backoff;
-use crate::protocol::interface::{Failure, Hit, Refusal};
 use crate::swarm::handle::DialPause;
 use crate::swarm::{AnonymousStream, Handle};
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_protocol::interface::{Announcement, Failure};
+
+
 use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners, Pause};
-use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
 use crate::swarm::handle::{DialPause, NO_EXPIRY, check_name};
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{BoxStream, SelectAll, unfold};
+use neblo_protocol::interface::{Announcement, Failure};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -16,7 +17,6 @@ use super::connection::Connection;
 use super::pause::Pause;
 use super::port::Port;
 use super::stream::Stream;
-use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
 use crate::swarm::Offer;
 
@@ -116,8 +116,11 @@ impl Listener {
     /// # Errors
     ///
     /// The same as for [`Handle::incoming_to`].
-    #[doc(hidden)]
-    pub fn for_exposed_port(handle: &Handle, announcement: &Announcement, address: Address) -> Result<Self, Failure> {
+    pub(crate) fn for_exposed_port(
+        handle: &Handle,
+        announcement: &Announcement,
+        address: Address,
+    ) -> Result<Self, Failure> {
         Self::bind_port(handle, announcement, address, MAX_CONNECTIONS)
     }
 
@@ -133,15 +136,13 @@ impl Listener {
     }
 
     /// Returns a function that changes the pause of an exposed port.
-    #[doc(hidden)]
-    pub fn control_pause(&self) -> impl Fn(Option<Pause>) + Send + Sync + use<> {
+    pub(crate) fn control_pause(&self) -> impl Fn(Option<Pause>) + Send + Sync + use<> {
         let port = Arc::downgrade(&self.port);
         move |pause| port.upgrade().iter().for_each(|port| port.set_pause(pause))
     }
 
     /// Returns a function that tells whether an exposed port pauses now.
-    #[doc(hidden)]
-    pub fn observe_pause(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+    pub(crate) fn observe_pause(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let port = Arc::downgrade(&self.port);
         move || port.upgrade().is_some_and(|port| port.is_paused())
     }

@@ -6,9 +6,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures::{Stream, StreamExt};
+use neblo_protocol::address::OverlayAddr;
 
 use super::Address;
-use crate::address::OverlayAddr;
 use crate::swarm::{Catalogue, CatalogueEvent};
 
 /// A change among the listeners of a name.

@@ -91,9 +91,8 @@ pub use self::transport::Transport;
 
 pub(crate) use self::dialer::Dialer;
 
-/// The layers of a connection, one by one. The exposed ports of `neblo-app` have links of their own.
-#[doc(hidden)]
-pub mod layers {
+/// The layers of a connection, which `internal` exports.
+pub(crate) mod layers {
     pub use super::control::MAX_STREAMS;
     pub use super::dialer::Dialer;
     pub use super::driver::Driver;

@@ -4,10 +4,10 @@ use std::pin::pin;
 
 use futures::future::{Either, select};
 use futures::{FutureExt, StreamExt};
+use neblo_protocol::client::AnonymitySet;
+use neblo_protocol::interface::Failure;
 use tokio::sync::watch;
 
-use crate::protocol::client::AnonymitySet;
-use crate::protocol::interface::Failure;
 use crate::swarm::{Handle, State, States};
 
 /// How a listener or [caller](crate::Handle::with_dial_pause) pauses while fewer than four people are online, because the other end could then identify it.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use futures::channel::oneshot;
 use futures::stream::FuturesUnordered;
 use futures::{AsyncWriteExt, FutureExt, StreamExt};
+use neblo_protocol::interface::{Announcement, Failure, PublicationId};
 use parking_lot::Mutex;
 use rand::RngExt;
 use tokio::sync::{mpsc, watch};
@@ -24,7 +25,6 @@ use super::greeting::{Message, Password, ResumeToken, check_password, read_token
 use super::pause::{Pause, PauseWatch, Policy};
 use super::resumable::StreamSupply;
 use super::start::start_resumable;
-use crate::protocol::interface::{Announcement, Failure, PublicationId};
 use crate::swarm::open_connections::{Close, CloseOrder};
 use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};

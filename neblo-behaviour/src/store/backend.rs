@@ -5,9 +5,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::{fmt, io};
 
+use neblo_protocol::address::OverlayAddr;
 use parking_lot::Mutex;
-
-use crate::address::OverlayAddr;
 
 /// The store's own facts about a value. It compares copies by these, without reading the values.
 pub type Header = [u8; 32];

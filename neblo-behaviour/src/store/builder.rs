@@ -4,13 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_protocol::interface::Recipients;
+
 use super::backend::{Backend, MemoryBackend};
 use super::error::Error;
 use super::owners::Owners;
 use super::rule::Rule;
 use super::settings::Settings;
 use super::{Store, upkeep};
-use crate::protocol::interface::Recipients;
 use crate::swarm::Handle;
 
 const DEFAULT_COPIES: u8 = 3;

@@ -2,8 +2,9 @@
 
 use std::{fmt, io};
 
+use neblo_protocol::interface::Failure;
+
 use super::record::{MAX_KEY_LEN, MAX_VALUE_LEN};
-use crate::protocol::interface::Failure;
 
 /// Why a call of a store has failed.
 #[derive(Debug)]

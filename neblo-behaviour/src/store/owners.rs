@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::Recipients;
+
 use super::error::Error;
 use super::message::{Request, Response, decode, encode};
 use super::settings::Settings;
-use crate::address::OverlayAddr;
-use crate::protocol::interface::Recipients;
 use crate::swarm::Handle;
 
 #[derive(Clone)]

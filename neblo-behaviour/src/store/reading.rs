@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use neblo_protocol::interface::Failure;
 
 use super::error::Error;
 use super::message::{Request, Response};
 use super::owners::Owners;
 use super::record::{MAX_KEY_LEN, locate};
-use crate::protocol::interface::Failure;
 
 /// Time for the first owner of an immutable value, before the others are asked too.
 const ASK_ALL_AFTER: Duration = Duration::from_secs(1);

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::Failure;
 
 use super::error::Error;
 use super::message::{MAX_DIGESTS, Outcome, PARTS, Request, Response};
@@ -16,8 +18,6 @@ use super::record::{Entry, Fingerprint, select};
 use super::replica::{Page, cut_batch};
 use super::span::Span;
 use super::worker::Worker;
-use crate::address::OverlayAddr;
-use crate::protocol::interface::Failure;
 
 const SUMMARY_WITHIN: Duration = Duration::from_secs(5);
 const TRANSFER_WITHIN: Duration = Duration::from_secs(15);

@@ -1,5 +1,6 @@
 //! A value with its key and its end, and the short entry that stands for it.
 
+use neblo_protocol::address::OverlayAddr;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteArray;
 
@@ -7,7 +8,6 @@ use super::backend::Header;
 use super::error::Error;
 use super::rule::Rule;
 use super::span::Span;
-use crate::address::OverlayAddr;
 
 /// Most bytes of a key.
 pub const MAX_KEY_LEN: usize = 256;

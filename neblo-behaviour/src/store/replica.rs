@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use neblo_protocol::address::{AddrRange, OverlayAddr};
+use neblo_protocol::interface::{Failure, originals, placement};
+
 use super::backend::{Backend, Change};
 use super::message::{BATCH_SIZE, MAX_DIGESTS, Outcome, OwnerTag, PARTS, Request, Response, decode, encode};
 use super::record::{Digest, Entry, Fingerprint, Record, select};
 use super::settings::Settings;
 use super::span::Span;
-use crate::address::{AddrRange, OverlayAddr};
-use crate::protocol::interface::{Failure, originals, placement};
 use crate::swarm::Ask;
 
 #[cfg(test)]

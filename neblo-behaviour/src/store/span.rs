@@ -1,9 +1,8 @@
 //! Intervals of addresses that do not wrap around zero, so that a backend can list them in order.
 
+use neblo_protocol::address::{AddrRange, OverlayAddr};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteArray;
-
-use crate::address::{AddrRange, OverlayAddr};
 
 /// The addresses from `first` to `last`, both included. It is never empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,10 +4,10 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use neblo_protocol::address::OverlayAddr;
 use rusqlite::{Connection, OptionalExtension, params};
 
 use super::backend::{Backend, Change, Header};
-use crate::address::OverlayAddr;
 
 /// Marks a database as that of a store. The bytes are "NBLS".
 const APPLICATION_ID: i32 = 0x4e42_4c53;

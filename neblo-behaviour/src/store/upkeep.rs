@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, Either, join_all, select, select_all};
 use futures::{FutureExt, StreamExt, stream};
+use neblo_protocol::address::AddrRange;
+use neblo_protocol::backoff::Backoff;
+use neblo_protocol::interface::{Failure, Role, originals};
 use tokio::sync::watch;
 
 use super::backend::Backend;
@@ -16,9 +19,6 @@ use super::reconciliation::{Purpose, Reconciliation};
 use super::replica::{PAGE_LEN, Page, Position, Replica};
 use super::span::Span;
 use super::worker::Worker;
-use crate::address::AddrRange;
-use crate::protocol::backoff::Backoff;
-use crate::protocol::interface::{Failure, Role, originals};
 use crate::swarm::{Ask, RangeChange, Responder};
 
 /// Requests that a store handles at once. Up to 64 more wait.

@@ -1,13 +1,10 @@
 //! Reads transport addresses: their host, and whether it is public.
-//!
-//! Strangers state many of the addresses that a node dials. Your transports can check them with these functions.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 use libp2p_core::{Multiaddr, multiaddr::Protocol};
 use libp2p_identity::PeerId;
-
-use crate::protocol::prefix::Prefix;
+use neblo_protocol::prefix::Prefix;
 
 /// Returns the IP address in the first part.
 pub fn ip(address: &Multiaddr) -> Option<IpAddr> {

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::{CatalogueState, Hit, ShelfRow};
 use tokio::sync::Notify;
-
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
 
 /// A change of the [`Catalogue`](super::Catalogue).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,7 +142,7 @@ impl CatalogueCopy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::Blob;
+    use neblo_protocol::Blob;
 
     const SUBGROUP: OverlayAddr = OverlayAddr(1);
 

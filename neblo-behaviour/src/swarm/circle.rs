@@ -21,12 +21,12 @@
 //! [`Handle::remove_code`](super::Handle::remove_code) takes an invitation back, and [`sign_closing`] ends it for newcomers only.
 
 use libp2p_identity::Keypair;
+use neblo_protocol::seal::Keys;
 
 use super::keys::SwarmKeys;
-pub use crate::protocol::circle::{
+pub use neblo_protocol::circle::{
     Chain, Circle, CircleStatus, Closing, CodeKey, Invite, KnownCode, KnownNode, MAX_STEPS, Removal,
 };
-use crate::protocol::seal::Keys;
 
 /// Founds a circle. Returns the founder's chain.
 pub fn found(identity: &Keypair) -> Chain {

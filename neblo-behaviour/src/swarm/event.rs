@@ -2,10 +2,10 @@
 
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
+use neblo_protocol::address::{AddrRange, OverlayAddr};
+use neblo_protocol::interface::{Failure, Hit, PublicationId, Purpose};
 
 use super::behaviour::{BanCost, Mode};
-use crate::address::{AddrRange, OverlayAddr};
-use crate::protocol::interface::{Failure, Hit, PublicationId, Purpose};
 
 /// A change in the node's state, as the swarm reports it.
 ///

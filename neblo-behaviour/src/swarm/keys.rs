@@ -7,6 +7,8 @@ use chacha20::cipher::{KeyIvInit, StreamCipher};
 use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use libp2p_identity::{Keypair, PeerId, PublicKey};
+use neblo_protocol::cost::JoinCost;
+use neblo_protocol::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 use rand::Rng;
 use snow::Builder;
 use snow::params::DHChoice;
@@ -14,8 +16,6 @@ use snow::resolvers::{CryptoResolver, DefaultResolver};
 
 use super::clock::Clock;
 use super::proof_of_work::JoinProofs;
-use crate::protocol::cost::JoinCost;
-use crate::protocol::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 
 const PATTERN: &str = "Noise_N_25519_ChaChaPoly_BLAKE2s";
 const PROLOGUE: &[u8] = b"neblo 1 seal";
@@ -179,7 +179,7 @@ fn decode_member_key(identity: &[u8]) -> Option<PublicKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::leader_rpc::prove_ownership;
+    use neblo_protocol::leader_rpc::prove_ownership;
 
     #[test]
     fn what_is_sealed_opens_for_its_key_alone() {

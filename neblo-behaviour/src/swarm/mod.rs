@@ -28,9 +28,8 @@
 //!
 //! Code that cannot wait, such as `drop`, leaves a note for the behaviour in `shared`.
 
-pub mod address;
-#[doc(hidden)]
-pub mod address_policy;
+pub(crate) mod address;
+pub(crate) mod address_policy;
 mod behaviour;
 mod callbacks;
 mod catalogue;
@@ -40,7 +39,7 @@ mod connection;
 mod counters;
 mod event;
 pub(crate) mod handle;
-pub mod keys;
+pub(crate) mod keys;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod multicast;
@@ -57,10 +56,6 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
-pub use crate::protocol::interface::{
-    Announcement, CatalogueState, Details, Hit, Migration, Need, Obstacle, Ownership, Passage, Passing, PublicationId,
-    Purpose, Recipients, Refusal, Regeneration, Role, ShelfRow, Status,
-};
 pub use behaviour::{BanCost, Behaviour, Mode, SwarmConfig};
 pub use callbacks::{
     Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RangeChange, RegenerationHandler, RequestReceiver,
@@ -75,6 +70,10 @@ pub use handle::{
 };
 #[cfg(feature = "metrics")]
 pub use metrics::Metrics;
+pub use neblo_protocol::interface::{
+    Announcement, CatalogueState, Details, Hit, Migration, Need, Obstacle, Ownership, Passage, Passing, PublicationId,
+    Purpose, Recipients, Refusal, Regeneration, Role, ShelfRow, Status,
+};
 pub use offers::OfferState;
 pub use quic::QuicWindows;
 pub(crate) use stream::session::count_padding;

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use libp2p_identity::PeerId;
+use neblo_protocol::backoff::Backoff;
+use neblo_protocol::interface::{Announcement, Answer, Command, Failure, PublicationId, Token};
 
-use crate::protocol::backoff::Backoff;
-use crate::protocol::interface::{Announcement, Answer, Command, Failure, PublicationId, Token};
 use crate::swarm::clock::{Clock, Sleep};
 
 /// Pauses after a failure inside this node. A subgroup is often too small only for a moment, and another try sends nothing.

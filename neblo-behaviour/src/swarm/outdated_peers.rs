@@ -4,8 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use libp2p_identity::PeerId;
-
-use crate::protocol::context::Time;
+use neblo_protocol::context::Time;
 
 /// Most peers to remember. The oldest refusal makes way.
 const MAX_PEERS: usize = 64;

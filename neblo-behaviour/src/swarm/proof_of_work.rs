@@ -3,9 +3,9 @@
 use std::sync::{Arc, Weak};
 use std::thread;
 
+use neblo_protocol::cost::JoinCost;
 use parking_lot::Mutex;
 
-use crate::protocol::cost::JoinCost;
 use crate::swarm::clock::Clock;
 
 /// Nonces tried before the thread checks whether anybody still needs the proof. They take a few milliseconds.

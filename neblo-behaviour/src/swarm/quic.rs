@@ -1,7 +1,8 @@
 //! Flow control of QUIC: a window for each stream, and one for the whole connection.
 
+use neblo_protocol::Config;
+
 use super::stream::MAX_PAUSED;
-use crate::protocol::Config;
 
 /// Bytes that a peer may send on one stream before we read them: 100 Mbit/s at a round trip of 100 ms, as in quinn's defaults.
 ///

@@ -6,10 +6,9 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use neblo_protocol::context::Time;
+use neblo_protocol::rate::{Bucket, Limit};
 use parking_lot::Mutex;
-
-use crate::protocol::context::Time;
-use crate::protocol::rate::{Bucket, Limit};
 
 /// Stands for no limit.
 const UNLIMITED: u64 = u64::MAX;

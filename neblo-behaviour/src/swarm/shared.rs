@@ -8,14 +8,14 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
+use neblo_protocol::address::{AddrRange, OverlayAddr};
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::{Failure, Ownership, Passage, PublicationId, Refusal, ShelfRow, Token};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use tokio::sync::Notify;
 
-use crate::address::{AddrRange, OverlayAddr};
 use crate::budget::MemoryBudget;
-use crate::protocol::context::Time;
-use crate::protocol::interface::{Failure, Ownership, Passage, PublicationId, Refusal, ShelfRow, Token};
 use crate::swarm::callbacks::Arrival;
 use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;

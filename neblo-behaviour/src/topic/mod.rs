@@ -35,14 +35,15 @@ mod receipt;
 
 use std::time::SystemTime;
 
+use neblo_protocol::interface::{Failure, Retries, TopicEntry};
+
 pub use self::cursor::{Cursor, InvalidCursor};
 pub use self::reader::{Posts, TopicEvent};
 pub use self::receipt::{InvalidToken, Receipt, WithdrawalToken};
-pub use crate::protocol::interface::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord};
-use crate::protocol::interface::{Failure, Retries, TopicEntry};
 use crate::swarm::Handle;
 use crate::swarm::posts::{Draft, to_day, to_system_time};
 pub use crate::swarm::posts::{Post, PostId};
+pub use neblo_protocol::interface::{BatchSchedule, MAX_POST, MAX_TOPIC, POST_LIFETIME_DAYS, PostRecord};
 
 const TOO_LONG: Failure = Failure::Invalid("a post has at most 8 KiB");
 

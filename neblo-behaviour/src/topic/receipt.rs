@@ -5,8 +5,8 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use data_encoding::BASE64URL_NOPAD;
+use neblo_protocol::interface::{Submitted, TopicEntry};
 
-use crate::protocol::interface::{Submitted, TopicEntry};
 use crate::swarm::posts::{PostId, find_expiry, to_system_time};
 
 /// Longest text of a token. A real one has at most 450 characters.

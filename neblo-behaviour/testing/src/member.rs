@@ -88,7 +88,9 @@ impl Testnet {
 
 async fn start_and_join<T>(start: &Start<T>, builder: Builder) -> (Host, T) {
     let (host, own) = start(builder).await.unwrap_or_else(|error| panic!("a host cannot start: {error}"));
-    host.join_despite_refusal(|| ()).await.unwrap_or_else(|error| panic!("a host cannot join: {error}"));
+    neblo_host::internal::join_despite_refusal(&host, || ())
+        .await
+        .unwrap_or_else(|error| panic!("a host cannot join: {error}"));
     (host, own)
 }
 

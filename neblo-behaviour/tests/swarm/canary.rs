@@ -10,8 +10,8 @@ use std::task::{Context, Poll};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::Transport;
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, SubstreamBox};
-use neblo_behaviour::protocol::interface::Announcement;
 use neblo_behaviour::swarm::DirectoryEvent;
+use neblo_protocol::interface::Announcement;
 
 use super::search::{find, members_with_paths};
 use super::*;

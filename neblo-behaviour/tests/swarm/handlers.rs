@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use neblo_behaviour::protocol::ReturnWay;
-use neblo_behaviour::protocol::interface::{Ownership, Passage, Passing};
 use neblo_behaviour::swarm::{Ask, Delivery, Responder, ResponseHandle, Transit};
+use neblo_protocol::ReturnWay;
+use neblo_protocol::interface::{Ownership, Passage, Passing};
 
 use super::*;
 

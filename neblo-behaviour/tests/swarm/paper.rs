@@ -2,7 +2,7 @@
 
 use futures::{AsyncReadExt, AsyncWriteExt};
 use neblo_behaviour::PathPolicy;
-use neblo_behaviour::protocol::interface::CatalogueState;
+use neblo_protocol::interface::CatalogueState;
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Anonymous streams over QUIC, in real time.
 
 use futures::{AsyncReadExt, AsyncWriteExt};
-use neblo_behaviour::protocol::interface::Announcement;
 use neblo_behaviour::swarm::DirectoryEvent;
+use neblo_protocol::interface::Announcement;
 
 use super::search::{find, members_with_paths};
 use super::*;

@@ -1,7 +1,7 @@
 //! Helps tests to search anonymously.
 
-use neblo_behaviour::protocol::interface::Hit;
 use neblo_behaviour::swarm::LookupEvent;
+use neblo_protocol::interface::Hit;
 
 use super::*;
 

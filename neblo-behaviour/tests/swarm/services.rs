@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use neblo_behaviour::AnonymousStream;
-use neblo_behaviour::protocol::interface::Announcement;
+use neblo_protocol::interface::Announcement;
 
 use super::search::find;
 use super::*;

@@ -4,9 +4,9 @@
 
 use std::{fmt, str::FromStr};
 
-use neblo_host::code::{
-    CodeError, Scheme,
-    envelope::{self, Fields},
+use neblo_host::{
+    code::{CodeError, Scheme},
+    internal::envelope::{self, Fields},
 };
 
 use crate::{formats::network::check_network, problem::Problem};

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use data_encoding::BASE32_NOPAD;
+use neblo_behaviour::internal::AddressExt;
 use neblo_behaviour::net::{Address, AddressError};
 use neblo_host::code::Scheme;
 

@@ -55,10 +55,13 @@ impl Joiner {
     /// Joins the ring, and returns only on failure. The protocol rejoins by itself when it loses all neighbours.
     pub(crate) async fn keep_joined(self) -> Problem {
         let mut messages = Messages::new(self.data.clock().now());
-        let joined = match self.net.host().join_despite_refusal(|| self.report_trouble(&mut messages)).await {
-            Ok(joined) => joined,
-            Err(error) => return NodeProblem::from(error).into(),
-        };
+        let joined =
+            match neblo_host::internal::join_despite_refusal(self.net.host(), || self.report_trouble(&mut messages))
+                .await
+            {
+                Ok(joined) => joined,
+                Err(error) => return NodeProblem::from(error).into(),
+            };
         if joined == Joined::Alone {
             self.out.say("no known peer answers: this node starts alone, and joins the others once one answers");
         }

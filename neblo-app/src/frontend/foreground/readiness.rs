@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::client::AnonymitySet;
+use neblo_protocol::client::AnonymitySet;
 
 use super::circle_notices::list_warnings;
 use crate::{

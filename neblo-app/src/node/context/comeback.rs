@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::{State, protocol::client::AnonymitySet};
+use neblo_behaviour::State;
+use neblo_protocol::client::AnonymitySet;
 
 use super::{Context, session::Session};
 use crate::{formats::units::describe_moment, storage::store::Store};

@@ -30,10 +30,8 @@ pub(super) mod versions;
 use std::path::Path;
 use std::sync::Arc;
 
-use neblo_behaviour::{
-    protocol::interface,
-    swarm::{Handle, Watcher},
-};
+use neblo_behaviour::swarm::{Handle, Watcher};
+use neblo_protocol::interface;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

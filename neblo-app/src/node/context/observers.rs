@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::client::AnonymitySet;
 use neblo_behaviour::swarm::Details;
+use neblo_protocol::client::AnonymitySet;
 
 use crate::model::{Observer, ObserverRole, Unmasked};
 

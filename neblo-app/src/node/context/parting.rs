@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use libp2p_request_response::{Event, Message, OutboundRequestId};
-use neblo_behaviour::protocol::backoff::Backoff;
 use neblo_host::OwnBehaviour;
+use neblo_protocol::backoff::Backoff;
 use rand::seq::IteratorRandom;
 
 use super::{Context, comeback::Attendance, revocations::RowId};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::protocol::client::AnonymitySet;
+use neblo_protocol::client::AnonymitySet;
 
 const MINUTE: u64 = 60;
 /// Delay after somebody else has joined too. The row could then be theirs.

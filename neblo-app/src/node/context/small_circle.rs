@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use neblo_behaviour::protocol::{client::AnonymitySet, interface::Status};
 use neblo_behaviour::swarm::Details;
 use neblo_behaviour::{Failure, State};
+use neblo_protocol::{client::AnonymitySet, interface::Status};
 
 use super::Context;
 use crate::{

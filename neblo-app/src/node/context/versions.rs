@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use memchr::memmem;
-use neblo_behaviour::protocol::interface::Failure;
 use neblo_behaviour::swarm::{CatalogueState, Lookup, LookupEvent};
+use neblo_protocol::interface::Failure;
 
 use super::Context;
 use crate::{

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
-use neblo_behaviour::{Clock, protocol::interface::Hit};
+use neblo_behaviour::Clock;
+use neblo_protocol::interface::Hit;
 use tokio::sync::mpsc;
 
 use super::{

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use memchr::memmem;
-use neblo_behaviour::protocol::interface::{Hit, in_turn};
 use neblo_behaviour::swarm::{Finder, LookupEvent};
+use neblo_protocol::interface::{Hit, in_turn};
 
 use super::request::DownloadRequest;
 use crate::{

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::{
-    protocol::backoff::Backoff,
-    protocol::interface::{Failure, Refusal},
-    swarm::{AnonymousStream, Finder},
+use neblo_behaviour::swarm::{AnonymousStream, Finder};
+use neblo_protocol::{
+    backoff::Backoff,
+    interface::{Failure, Refusal},
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use neblo_behaviour::protocol::interface::Hit;
+use neblo_protocol::interface::Hit;
 
 use crate::{
     formats::codes::{

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::{protocol::backoff::Backoff, swarm::CatalogueState};
+use neblo_behaviour::swarm::CatalogueState;
+use neblo_protocol::backoff::Backoff;
 use tokio::task::JoinSet;
 use tokio_util::sync::DropGuard;
 

@@ -6,7 +6,8 @@ use std::task::Poll;
 
 use futures::stream::{BoxStream, unfold};
 use futures::{Stream, StreamExt};
-use neblo_behaviour::budget::{Charge, MemoryBudget};
+use neblo_behaviour::internal::MemoryBudgetExt;
+use neblo_behaviour::{MemoryBudget, internal::budget::Charge};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 

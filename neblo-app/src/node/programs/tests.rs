@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_behaviour::internal::AddressExt;
 use neblo_behaviour::net::Address;
 
 use super::Program;

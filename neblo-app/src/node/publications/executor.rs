@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
+use neblo_behaviour::internal::OfferExt;
 use neblo_behaviour::{
     Failure,
     swarm::{Announcement, Offer, OfferState, PublicationId},

@@ -1,6 +1,6 @@
 //! Encodes a publication: as a row with its metadata and rows with a folder's files, or as one unlisted row.
 
-use neblo_behaviour::protocol::interface::{Announcement, Failure};
+use neblo_protocol::interface::{Announcement, Failure};
 
 use super::ledger::Lessor;
 use crate::{

@@ -8,12 +8,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use neblo_behaviour::{
-    protocol::{
-        backoff::Backoff,
-        interface::{Announcement, Hit},
-    },
-    swarm::CatalogueState,
+use neblo_behaviour::swarm::CatalogueState;
+use neblo_protocol::{
+    backoff::Backoff,
+    interface::{Announcement, Hit},
 };
 
 use crate::{

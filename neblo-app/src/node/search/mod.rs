@@ -8,10 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use neblo_behaviour::{
-    protocol::interface::Hit,
-    swarm::{CatalogueState, LookupEvent},
-};
+use neblo_behaviour::swarm::{CatalogueState, LookupEvent};
+use neblo_protocol::interface::Hit;
 use tokio::sync::mpsc;
 
 use self::numbered_lists::{NumberedHits, NumberedLists};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::internal::address::is_circuit;
 use neblo_host::circle::{Invitation, InviteOptions, IssuedCode};
 use neblo_host::{Error, JoinCode, address::Reach, code::InvitedPeer};
 

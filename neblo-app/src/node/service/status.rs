@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use libp2p::{PeerId, multiaddr::Protocol};
-use neblo_behaviour::{protocol::interface, swarm::Details};
+use neblo_behaviour::swarm::Details;
+use neblo_protocol::interface;
 
 use super::Service;
 use crate::{

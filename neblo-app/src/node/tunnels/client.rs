@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::net::{Address, layers::Dialer};
-use neblo_behaviour::protocol::interface::{Failure, Refusal};
+use neblo_behaviour::internal::AddressExt;
+use neblo_behaviour::internal::HandleExt;
+use neblo_behaviour::{internal::layers::Dialer, net::Address};
+use neblo_protocol::interface::{Failure, Refusal};
 use parking_lot::Mutex;
 
 use crate::{

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_behaviour::internal::AddressExt;
+use neblo_behaviour::internal::ListenerExt;
 use neblo_behaviour::net::{self, Address, Listener};
-use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::{Offer, OfferState};
+use neblo_protocol::interface::{Announcement, Failure};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -358,7 +360,7 @@ mod tests {
         }
         let (command, request) =
             (tunnels.clone(), model::ExposeRequest { to: "8080".into(), allow_weak: true, pause: None });
-        tasks::spawn(async move { command.expose(request.into()).await });
+        tasks::spawn(async move { command.expose(request).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
     }

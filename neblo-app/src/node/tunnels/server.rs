@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use neblo_behaviour::Clock;
+use neblo_behaviour::internal::ConnectionExt;
 use neblo_behaviour::net::{self, Listener};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;

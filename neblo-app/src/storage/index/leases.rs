@@ -193,7 +193,7 @@ impl Leases {
 #[cfg(test)]
 mod tests {
     use libp2p::identity::ed25519::Keypair;
-    use neblo_behaviour::protocol::Blob;
+    use neblo_protocol::Blob;
 
     use super::*;
 

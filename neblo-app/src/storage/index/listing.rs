@@ -24,7 +24,7 @@ const MAX_LISTS_READ: usize = 256;
 
 /// Names a row of the catalogue by its subgroup and number.
 pub(crate) type RowId = (OverlayAddr, u64);
-type Payload = neblo_behaviour::protocol::Blob<{ neblo_behaviour::protocol::interface::MAX_PUBLICATION }>;
+type Payload = neblo_protocol::Blob<{ neblo_protocol::interface::MAX_PUBLICATION }>;
 
 /// The order of hits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,8 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use futures::io::{AsyncRead, AsyncWrite};
-use neblo_behaviour::{Clock, protocol::backoff::Backoff};
+use neblo_behaviour::Clock;
+use neblo_protocol::backoff::Backoff;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

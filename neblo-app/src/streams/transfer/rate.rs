@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::Clock;
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::rate::{Bucket, Limit};
+use neblo_protocol::context::Time;
+use neblo_protocol::rate::{Bucket, Limit};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 

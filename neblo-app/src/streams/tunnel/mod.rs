@@ -16,7 +16,7 @@ pub(crate) mod tests;
 
 pub(crate) use endpoint::{Endpoint, Listener, LocalStream};
 pub(crate) use forward::{Connection, Rates, forward};
-pub(crate) use neblo_behaviour::net::layers::StreamState;
+pub(crate) use neblo_behaviour::internal::layers::StreamState;
 pub(crate) use pooled::Tunnel;
 #[cfg(feature = "commands")]
 pub(crate) use {endpoint::bind_localhost, forward::forward_stream};

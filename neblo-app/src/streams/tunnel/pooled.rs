@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use neblo_behaviour::internal::ConnectionExt;
 use neblo_behaviour::net;
 
 use super::{Connection, StreamState};
@@ -37,7 +38,9 @@ impl Tunnel {
 
     /// Returns whether the tunnel works and has room for another connection.
     pub(crate) fn has_room(&self) -> bool {
-        self.is_open() && self.state() == StreamState::Open && self.0.count_streams() < net::layers::MAX_STREAMS
+        self.is_open()
+            && self.state() == StreamState::Open
+            && self.0.count_streams() < neblo_behaviour::internal::layers::MAX_STREAMS
     }
 
     /// Returns whether the tunnel works and has a connection.

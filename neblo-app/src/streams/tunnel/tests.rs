@@ -15,14 +15,16 @@ use tokio_util::compat::TokioAsyncReadCompatExt;
 use super::*;
 use crate::formats::codes::connect::{ConnectLink, ConnectLinkError, Password};
 use crate::streams::transfer::RateLimiter;
-use neblo_behaviour::net::layers::MAX_STREAMS as MAX_CONNECTIONS;
+use neblo_behaviour::internal::layers::MAX_STREAMS as MAX_CONNECTIONS;
 use neblo_behaviour::{
     Clock,
-    budget::Account,
-    net::layers::{Driver, check_password, send_password},
+    internal::{
+        budget::Account,
+        layers::{Driver, check_password, send_password},
+    },
 };
 use neblo_fuzz::{Run, fuzz_tests};
-use neblo_host::yamux::Mode;
+use yamux::Mode;
 
 use crate::tasks;
 

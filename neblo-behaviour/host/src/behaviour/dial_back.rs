@@ -19,7 +19,7 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::{address_policy::is_public_endpoint, clock::Sleep};
+use neblo_behaviour::{internal::address_policy::is_public_endpoint, swarm::clock::Sleep};
 
 /// Time for a client's address to answer. Libp2p's client waits for less than 10 s.
 ///

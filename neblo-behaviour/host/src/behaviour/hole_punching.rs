@@ -21,8 +21,8 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId, dcutr};
 use neblo_behaviour::Clock;
-use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address::is_tcp;
+use neblo_behaviour::internal::address::is_tcp;
+use neblo_protocol::backoff::Backoff;
 
 /// Pauses after tries. Over QUIC, a try takes up to 5 s. Some pairs of routers let no hole through, and each try costs them
 /// some dozen packets.

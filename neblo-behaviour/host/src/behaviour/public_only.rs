@@ -13,7 +13,7 @@ use libp2p::swarm::{
     ConnectionDenied, ConnectionId, DialFailure, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address_policy::judge_stranger;
+use neblo_behaviour::internal::address_policy::judge_stranger;
 
 /// Most addresses of a peer to dial. libp2p's hole punching names no more.
 const MAX_STATED: usize = 20;

@@ -6,8 +6,8 @@ use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use libp2p::{Multiaddr, PeerId, relay};
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::rate::{Bucket, Limit};
+use neblo_protocol::context::Time;
+use neblo_protocol::rate::{Bucket, Limit};
 
 /// Lifetime of a reservation. It ends sooner with the connection. Libp2p compares the end with the home node's clock, which
 /// may be days off. And a relay without room refuses renewals.

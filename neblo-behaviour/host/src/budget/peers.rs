@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::task::Context;
 
 use libp2p::PeerId;
-use neblo_behaviour::{Behaviour, protocol::prefix::Prefix};
+use neblo_behaviour::Behaviour;
+use neblo_behaviour::internal::MemoryBudgetExt;
+use neblo_protocol::prefix::Prefix;
 
 use super::{Charge, MemoryBudget, Owner};
 use crate::swarm::AnySwarm;

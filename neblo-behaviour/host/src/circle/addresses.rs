@@ -3,7 +3,7 @@
 //! Nobody can dial friends behind routers. So if the one reachable node moves, only its user can tell them.
 
 use libp2p::{Multiaddr, identity::Keypair};
-use neblo_behaviour::swarm::address_policy::is_other_way_in;
+use neblo_behaviour::internal::address_policy::is_other_way_in;
 use neblo_behaviour::swarm::circle;
 
 use super::Membership;

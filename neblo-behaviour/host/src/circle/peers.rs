@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::ip;
-use neblo_behaviour::swarm::address_policy::{Scope, choose_for_code};
+use neblo_behaviour::internal::address::ip;
+use neblo_behaviour::internal::address_policy::{Scope, choose_for_code};
 
 use crate::address::{Reach, find_peer};
 use crate::code::{InvitedPeer, MAX_ADDRESSES, MAX_PEERS};

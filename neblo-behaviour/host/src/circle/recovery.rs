@@ -4,7 +4,7 @@
 //! the old computer keeps a peer id of its own, and the members accept the new one.
 
 use libp2p::identity::Keypair;
-use neblo_behaviour::swarm::address_policy::choose_for_recovery;
+use neblo_behaviour::internal::address_policy::choose_for_recovery;
 use neblo_behaviour::swarm::circle;
 
 use super::peers::choose_invited_peers;

@@ -9,7 +9,8 @@
 use std::{fmt, str::FromStr};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::{protocol::cost::MAX_JOIN_COST, swarm::circle::Invite};
+use neblo_behaviour::swarm::circle::Invite;
+use neblo_protocol::cost::MAX_JOIN_COST;
 
 use super::network::{Network, NetworkSecret, USUAL_SUBGROUP_SIZE, is_network_name, is_title};
 use super::{

@@ -1,14 +1,12 @@
 //! The codes that people pass on.
 
 mod address_message;
-#[doc(hidden)]
-pub mod envelope;
+pub(crate) mod envelope;
 mod founder_key;
 mod join_code;
 pub(crate) mod network;
 mod paper;
-#[doc(hidden)]
-pub mod pasted;
+pub(crate) mod pasted;
 mod recovery_text;
 mod scheme;
 

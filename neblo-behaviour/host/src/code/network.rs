@@ -4,7 +4,7 @@ use std::fmt;
 
 use data_encoding::BASE32_NOPAD;
 use neblo_behaviour::Config;
-use neblo_behaviour::protocol::{cost::USUAL_JOIN_COST, policy::Mechanism};
+use neblo_protocol::{cost::USUAL_JOIN_COST, policy::Mechanism};
 use serde::{Deserialize, Serialize};
 
 use super::pasted::is_deceptive;

@@ -6,7 +6,8 @@
 use std::{fmt, str::FromStr};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::{protocol::cost::MAX_JOIN_COST, swarm::address::is_circuit};
+use neblo_behaviour::internal::address::is_circuit;
+use neblo_protocol::cost::MAX_JOIN_COST;
 
 use super::FounderKey;
 use super::envelope::{Fields, push_field};

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 use libp2p::{Multiaddr, core::transport::ListenerId};
-use neblo_behaviour::swarm::address::{ip, is_v6};
-use neblo_behaviour::swarm::address_policy::Network;
+use neblo_behaviour::internal::address::{ip, is_v6};
+use neblo_behaviour::internal::address_policy::Network;
 
 use super::listen::{check_free, find_port, is_taken, set_port};
 use super::state::Shared;

@@ -1,9 +1,9 @@
 //! Records the events of the swarm for other tasks.
 
 use libp2p::{core::ConnectedPoint, identify, mdns, multiaddr::Protocol, swarm::SwarmEvent};
+use neblo_behaviour::internal::address::is_circuit;
+use neblo_behaviour::internal::address_policy::{Scope, classify};
 use neblo_behaviour::swarm::Event;
-use neblo_behaviour::swarm::address::is_circuit;
-use neblo_behaviour::swarm::address_policy::{Scope, classify};
 
 use super::state::{Peer, Shared, SwarmState};
 use crate::behaviour::BehaviourEvent;

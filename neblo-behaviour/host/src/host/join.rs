@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::Multiaddr;
-use neblo_behaviour::swarm::address::is_circuit;
+use neblo_behaviour::internal::address::is_circuit;
 use neblo_behaviour::{Failure, Handle, State};
 
 use super::{Host, Request, Shared, circle_watch::watch_circle, reconnect::keep_reconnecting};
@@ -78,8 +78,7 @@ impl Host {
     }
 
     /// Joins like [`join`](Self::join), but goes on trying with a refused code. A removed member still hands over its revocations.
-    #[doc(hidden)]
-    pub async fn join_despite_refusal(&self, mut on_wait: impl FnMut()) -> Result<Joined, Error> {
+    pub(crate) async fn join_despite_refusal(&self, mut on_wait: impl FnMut()) -> Result<Joined, Error> {
         let (bootstrap, shared) = (&self.membership().bootstrap, &self.0.shared);
         let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, swarm::SwarmEvent};
-use neblo_behaviour::swarm::address::{ip, is_v6};
+use neblo_behaviour::internal::address::{ip, is_v6};
 
 use super::{events::record_event, state::Shared};
 use crate::error::{Error, find_cause};

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Weak;
 
-use neblo_behaviour::swarm::address::{ip, is_circuit};
-use neblo_behaviour::swarm::address_policy::{Recheck, choose_pause, is_named, judge_stranger};
+use neblo_behaviour::internal::address::{ip, is_circuit};
+use neblo_behaviour::internal::address_policy::{Recheck, choose_pause, is_named, judge_stranger};
 
 use super::{Host, Inner, Request};
 use crate::address::find_peer;

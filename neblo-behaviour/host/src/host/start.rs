@@ -6,6 +6,7 @@ use libp2p::Swarm;
 use libp2p::core::upgrade::Version;
 use libp2p::swarm::NetworkBehaviour;
 use neblo_behaviour::Config;
+use neblo_behaviour::internal::BehaviourExt;
 
 use super::Host;
 use crate::behaviour::{Behaviour, build_behaviour};

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address::is_loopback;
-use neblo_behaviour::swarm::address_policy::Facts;
+use neblo_behaviour::internal::address::is_loopback;
+use neblo_behaviour::internal::address_policy::Facts;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;

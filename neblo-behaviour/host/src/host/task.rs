@@ -11,8 +11,8 @@ use std::time::Duration;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, swarm::SwarmEvent};
 use neblo_behaviour::Clock;
+use neblo_behaviour::internal::address_policy::{Facts, with_spare_port};
 use neblo_behaviour::swarm::Event;
-use neblo_behaviour::swarm::address_policy::{Facts, with_spare_port};
 use rand::seq::IteratorRandom;
 use tokio::sync::{mpsc, oneshot};
 

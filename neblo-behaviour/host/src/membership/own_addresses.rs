@@ -1,7 +1,7 @@
 //! Notices that friends know only an old address of this node.
 
 use libp2p::Multiaddr;
-use neblo_behaviour::swarm::address_policy;
+use neblo_behaviour::internal::address_policy;
 use serde::{Deserialize, Serialize};
 
 use crate::address::Reach;

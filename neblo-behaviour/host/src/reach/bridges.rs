@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use libp2p::PeerId;
 use libp2p::core::transport::ListenerId;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
-use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_protocol::backoff::Backoff;
 use rand::seq::IteratorRandom;
 
 use crate::behaviour::write_bridge_address;

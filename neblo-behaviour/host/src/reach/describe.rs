@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use neblo_behaviour::swarm::address::{ip, is_tcp, is_v6, port};
+use neblo_behaviour::internal::address::{ip, is_tcp, is_v6, port};
 
 use super::AddressManager;
 use crate::reachability::{Advice, IpfsState, Reachability, Reached, RouterAnswer, Shortage};

@@ -3,9 +3,9 @@
 use libp2p::core::{ConnectedPoint, transport::PortUse};
 use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, autonat, identify, multiaddr::Protocol, ping, relay};
+use neblo_behaviour::internal::address::{ip, is_circuit, prefix};
+use neblo_behaviour::internal::address_policy::list_relay_addresses;
 use neblo_behaviour::swarm::Event;
-use neblo_behaviour::swarm::address::{ip, is_circuit, prefix};
-use neblo_behaviour::swarm::address_policy::list_relay_addresses;
 
 use super::reservations::Offer;
 use super::{AddressManager, Connection};

@@ -13,9 +13,9 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::Clock;
-use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address::is_tcp;
-use neblo_behaviour::swarm::address_policy::{judge_stranger, list_relay_addresses};
+use neblo_behaviour::internal::address::is_tcp;
+use neblo_behaviour::internal::address_policy::{judge_stranger, list_relay_addresses};
+use neblo_protocol::backoff::Backoff;
 
 use self::note::Note;
 use super::reservations::Reservations;

@@ -47,9 +47,11 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::ip;
-use neblo_behaviour::swarm::address_policy::{Evidence, Facts, RelayNeed, RelayVersions, serves_version};
-use neblo_behaviour::{Clock, protocol::prefix::Prefix};
+use neblo_behaviour::Clock;
+use neblo_behaviour::internal::BehaviourExt;
+use neblo_behaviour::internal::address::ip;
+use neblo_behaviour::internal::address_policy::{Evidence, Facts, RelayNeed, RelayVersions, serves_version};
+use neblo_protocol::prefix::Prefix;
 use tokio::sync::oneshot;
 
 use self::bridges::Bridges;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
-use neblo_behaviour::swarm::address::is_tcp;
-use neblo_behaviour::swarm::address_policy::serves_version;
+use neblo_behaviour::internal::address::is_tcp;
+use neblo_behaviour::internal::address_policy::serves_version;
 use rand::seq::IndexedRandom;
 
 use super::{AddressManager, Connection};
@@ -65,7 +65,7 @@ pub(super) mod tests {
     use neblo_behaviour::Clock;
 
     use super::*;
-    use neblo_behaviour::swarm::address::prefix;
+    use neblo_behaviour::internal::address::prefix;
 
     /// Adds a connection that this node has dialled. The peer sees it at `observed`.
     pub(in super::super) fn connect(reach: &mut AddressManager, id: usize, observed: &str) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use libp2p::Multiaddr;
-use neblo_behaviour::swarm::address_policy::{Facts, Obstacle, OwnAddress, RelayNeed};
+use neblo_behaviour::internal::address_policy::{Facts, Obstacle, OwnAddress, RelayNeed};
 
 #[derive(Debug)]
 pub(super) struct Plan {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use neblo_behaviour::swarm::address::ip;
-use neblo_behaviour::swarm::address_policy::{is_public_endpoint, judge_stranger};
+use neblo_behaviour::internal::address::ip;
+use neblo_behaviour::internal::address_policy::{is_public_endpoint, judge_stranger};
 
 use super::AddressManager;
 use crate::saved_state::{MAX_GIVEN_OUT, SavedState};

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use libp2p::core::ConnectedPoint;
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address_policy::{RelayNeed, classify};
+use neblo_behaviour::internal::address_policy::{RelayNeed, classify};
 
 use super::AddressManager;
 use crate::behaviour::find_relay;

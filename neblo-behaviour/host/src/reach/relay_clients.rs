@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::prefix::Prefix;
+use neblo_protocol::prefix::Prefix;
 
 /// Time for a peer to say which protocols it speaks. It takes two round trips.
 const SAYS_WITHIN: Duration = Duration::from_secs(10);

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::swarm::address::{ip, is_tcp};
-use neblo_behaviour::swarm::address_policy::{is_public_endpoint, serves_version};
+use neblo_behaviour::internal::address::{ip, is_tcp};
+use neblo_behaviour::internal::address_policy::{is_public_endpoint, serves_version};
 
 use super::AddressManager;
 use crate::swarm::AnySwarm;

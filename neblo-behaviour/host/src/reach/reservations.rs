@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use libp2p::core::transport::ListenerId;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::prefix;
-use neblo_behaviour::swarm::address_policy::{RelayNeed, RelayVersions, choose_relay_address, serves_version};
+use neblo_behaviour::internal::address::prefix;
+use neblo_behaviour::internal::address_policy::{RelayNeed, RelayVersions, choose_relay_address, serves_version};
 use rand::seq::IndexedRandom;
 
 use crate::swarm::AnySwarm;

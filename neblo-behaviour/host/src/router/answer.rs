@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::swarm::address_policy::is_public_endpoint;
+use neblo_behaviour::internal::address_policy::is_public_endpoint;
 
 use super::Report;
 use crate::reachability::{Lease, Refusal, RouterAnswer};

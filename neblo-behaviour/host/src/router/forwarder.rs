@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::{join_all, maybe_done};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address::{ip, is_link_local, is_tcp, port};
-use neblo_behaviour::swarm::address_policy::{Mapping, choose_spare_port, is_public_endpoint};
+use neblo_behaviour::internal::address::{ip, is_link_local, is_tcp, port};
+use neblo_behaviour::internal::address_policy::{Mapping, choose_spare_port, is_public_endpoint};
 use tokio::sync::watch;
 
 use super::schedule::Schedule;

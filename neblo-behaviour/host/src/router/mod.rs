@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use libp2p::{Multiaddr, identity::Keypair};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address_policy::{Facts, Mapping};
+use neblo_behaviour::internal::address_policy::{Facts, Mapping};
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 

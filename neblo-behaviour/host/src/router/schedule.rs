@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::swarm::address_policy::{Recheck, choose_pause};
+use neblo_behaviour::internal::address_policy::{Recheck, choose_pause};
 
 use crate::reachability::RouterAnswer;
 

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address_policy::choose_spare_port;
+use neblo_behaviour::internal::address_policy::choose_spare_port;
 
 pub(super) use self::{search::search, soap::Service};
 use super::{Failure, LEASE_SECONDS, Lease, Port, Refusal};

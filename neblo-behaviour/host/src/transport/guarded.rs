@@ -15,8 +15,8 @@ use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportError, TransportEvent};
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::address::{ip, is_circuit};
-use neblo_behaviour::swarm::address_policy::{Veto, is_named, judge_lookup};
+use neblo_behaviour::internal::address::{ip, is_circuit};
+use neblo_behaviour::internal::address_policy::{Veto, is_named, judge_lookup};
 use parking_lot::Mutex;
 
 use crate::address::{can_listen, find_peer};
@@ -167,7 +167,7 @@ impl Transport for GuardedTransport {
 mod tests {
     use libp2p::core::{Endpoint, transport::PortUse, upgrade::Version};
     use libp2p::{identity::Keypair, noise, tcp, yamux};
-    use neblo_behaviour::swarm::address_policy::Network;
+    use neblo_behaviour::internal::address_policy::Network;
     use tokio::net::TcpListener;
 
     use super::*;

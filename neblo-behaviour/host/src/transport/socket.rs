@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use neblo_behaviour::swarm::address_policy::{Network, Veto};
+use neblo_behaviour::internal::address_policy::{Network, Veto};
 use socket2::{Domain, Socket, Type};
 
 /// Opens a socket at an address. On a bound interface, a wildcard stands for that interface's address.

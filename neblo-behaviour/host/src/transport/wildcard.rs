@@ -11,8 +11,8 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use libp2p::Multiaddr;
 use libp2p::core::transport::{DialOpts, ListenerId, Transport, TransportError, TransportEvent};
-use neblo_behaviour::swarm::address::{ip, is_v6};
-use neblo_behaviour::swarm::address_policy::Network;
+use neblo_behaviour::internal::address::{ip, is_v6};
+use neblo_behaviour::internal::address_policy::Network;
 
 use crate::network_monitor::NetworkMonitor;
 

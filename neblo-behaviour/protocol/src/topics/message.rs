@@ -190,8 +190,7 @@ record! {
         /// The one that has answered last. Without one, the author's call has failed, and the node does not repeat it.
         4 => taken_by: Option<HolderTag>,
         5 => allow_weak: bool,
-        /// Whether a holder sent a receipt without a state. Such a holder writes no release list.
-        6 => has_old_holder: bool,
+        // Stored records may have key 6, so it stays unused.
     }
 }
 
@@ -208,7 +207,7 @@ record! {
         5 => allow_weak: bool,
         6 => was_held: bool,
         7 => has_appeared: bool,
-        8 => has_old_holder: bool,
+        // Stored records may have key 8, so it stays unused.
         /// Another member has recalled the post. The record only names its holders, in case the author withdraws it too.
         9 => is_dormant: bool,
     }

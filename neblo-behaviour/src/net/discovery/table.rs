@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use neblo_protocol::backoff::Backoff;
+
 use super::Event;
 use super::exchange::Instance;
 use crate::net::Address;
-use crate::protocol::backoff::Backoff;
 
 /// Most listed instances. Further ones are ignored.
 const MAX_INSTANCES: usize = 512;

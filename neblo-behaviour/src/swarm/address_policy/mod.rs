@@ -1,7 +1,6 @@
 //! Makes all decisions about transport addresses. It has no sockets and no clock.
 //!
-//! The binding knows the [`Facts`] that a swarm reports. `neblo-host` adds interfaces, routes, leases and what peers have seen. The
-//! module is public only for that crate.
+//! The binding knows the [`Facts`] that a swarm reports. `neblo-host` adds interfaces, routes, leases and what peers have seen.
 //!
 //! | question | in |
 //! |---|---|

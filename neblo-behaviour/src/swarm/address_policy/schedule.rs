@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::protocol::backoff::Backoff;
+use neblo_protocol::backoff::Backoff;
 
 /// Something that can change without an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::FromSwarm;
+use neblo_protocol::context::Contact;
 
-use crate::protocol::context::Contact;
 use crate::swarm::address::{find_relay, ip, is_circuit};
 use crate::swarm::address_policy::{
     Audience, Disclosure, Facts, Network, Scope, Source, classify, is_public_endpoint, judge_stranger,

@@ -2,10 +2,10 @@
 
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
+use neblo_protocol::context::Contact;
+use neblo_protocol::interface::{Command, Details, Failure, Need, Status, Token};
 
 use super::Behaviour;
-use crate::protocol::context::Contact;
-use crate::protocol::interface::{Command, Details, Failure, Need, Status, Token};
 use crate::swarm::handle::{Pending, Request, State, group_by_peer};
 
 /// # Calls for the event loop

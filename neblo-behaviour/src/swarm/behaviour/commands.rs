@@ -6,10 +6,10 @@ use futures::channel::mpsc;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
+use neblo_protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Ownership, Purpose, Token};
+use neblo_protocol::node::Input;
 
 use super::{Behaviour, Mode};
-use crate::protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Ownership, Purpose, Token};
-use crate::protocol::node::Input;
 use crate::swarm::callbacks::{Arrival, LeftoverChecks, Position, Slot};
 use crate::swarm::counters::count;
 use crate::swarm::event::{Event, LookupEvent};

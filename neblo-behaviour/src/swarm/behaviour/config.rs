@@ -66,8 +66,7 @@ impl SwarmConfig {
     }
 
     /// Returns the settings for the swarm of `neblo-host`, which manages connections, relays and reachability itself.
-    #[doc(hidden)]
-    pub fn for_host(mut self) -> Self {
+    pub(crate) fn for_host(mut self) -> Self {
         self.is_host = true;
         self.with_closing_connections(true)
     }

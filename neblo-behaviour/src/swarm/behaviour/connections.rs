@@ -8,16 +8,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use libp2p_identity::PeerId;
 use libp2p_swarm::{CloseConnection, ConnectionId, ToSwarm};
+use neblo_protocol::context::Contact;
+use neblo_protocol::interface::{Lane, Obstacle};
+use neblo_protocol::link::LinkMessage;
+use neblo_protocol::node::{Frame, Hello, Input};
 use rand::Rng;
 
 use super::Behaviour;
 use super::guest::shorten_peer_id;
 use super::link_lifetime::LinkEnd;
 use super::peer::{Connection, PeerKind, PeerState, Probe, Standing};
-use crate::protocol::context::Contact;
-use crate::protocol::interface::{Lane, Obstacle};
-use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Hello, Input};
 use crate::swarm::connection::lane_queues::{LaneQueues, QueuedFrame, URGENT};
 use crate::swarm::connection::{Job, Mailbox};
 

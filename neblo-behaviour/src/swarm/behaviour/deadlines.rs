@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use libp2p_identity::PeerId;
+use neblo_protocol::context::Time;
 
 use super::Behaviour;
 use super::link_lifetime::LinkEnd;
-use crate::protocol::context::Time;
 
 /// How often the behaviour checks them.
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(500);

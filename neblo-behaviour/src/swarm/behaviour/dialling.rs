@@ -6,14 +6,14 @@ use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p_swarm::{ConnectionId, DialError, ToSwarm};
+use neblo_protocol::context::{Contact, Time};
+use neblo_protocol::interface::Obstacle;
+use neblo_protocol::node::{Hello, Input};
 
 use super::Behaviour;
 use super::guest::CircuitSlot;
 use super::link_lifetime::LinkEnd;
 use super::peer::{Dial, Fallback, PeerKind, Standing};
-use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::Obstacle;
-use crate::protocol::node::{Hello, Input};
 use crate::swarm::address::is_circuit;
 use crate::swarm::counters::count;
 
@@ -259,9 +259,9 @@ mod tests {
 
     use super::super::peer::Connection;
     use super::*;
-    use crate::protocol::Config;
-    use crate::protocol::interface::Lane;
     use crate::swarm::connection::ReaderId;
+    use neblo_protocol::Config;
+    use neblo_protocol::interface::Lane;
 
     /// Its direct connection is dead, and it comes back through a relay.
     #[test]

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libp2p_identity::PeerId;
-
-use crate::protocol::context::Time;
+use neblo_protocol::context::Time;
 
 /// Most peers whose incarnations are kept. Tuned by hand: they take 100 KiB, and no network of friends has more.
 const MAX_PEERS: usize = 1_024;

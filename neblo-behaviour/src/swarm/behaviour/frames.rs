@@ -2,13 +2,13 @@
 
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::context::Contact;
+use neblo_protocol::interface::{Lane, MAX_FRAME};
+use neblo_protocol::link::LinkMessage;
+use neblo_protocol::node::{Frame, Input};
 
 use super::Behaviour;
 use super::link_lifetime::LinkEnd;
-use crate::protocol::context::Contact;
-use crate::protocol::interface::{Lane, MAX_FRAME};
-use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Input};
 use crate::swarm::connection::lane_queues::{APP, DIALLING, QueuedFrame, URGENT};
 use crate::swarm::connection::{InboundFrame, ReaderId};
 use crate::swarm::counters::count;

@@ -6,8 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::protocol::context::Time;
-use crate::protocol::node::Hello;
+use neblo_protocol::context::Time;
+use neblo_protocol::node::Hello;
+
 use crate::swarm::connection::lane_queues::LaneQueues;
 
 /// How long a link waits for a missing frame that may be on another connection. Each one that arrives starts the time again.

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::interface::Refusal;
+use neblo_protocol::node::{Hello, Input};
 
 use super::Behaviour;
 use super::link::HelloKind;
 use super::peer::{PeerKind, PeerState, Standing};
-use crate::protocol::interface::Refusal;
-use crate::protocol::node::{Hello, Input};
 use crate::swarm::connection::lane_queues::LaneQueues;
 use crate::swarm::connection::{Job, ReaderId};
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::protocol::context::Time;
+use neblo_protocol::context::Time;
 
 /// Timers of a healthy node come this late at most. It is a quarter of the shortest time-out of a probe.
 const TOLERATED: Duration = Duration::from_millis(100);

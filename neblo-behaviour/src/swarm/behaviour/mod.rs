@@ -52,6 +52,11 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use libp2p_identity::{Keypair, PeerId};
 use libp2p_swarm::{ConnectionId, StreamProtocol, THandlerInEvent, ToSwarm};
+use neblo_protocol::cost::{JoinCost, week_at};
+use neblo_protocol::interface::{Command, MAX_FRAME, StreamLoad, Token};
+use neblo_protocol::node::{Hello, Input, Output};
+use neblo_protocol::seal::Keys;
+use neblo_protocol::{Config, Node};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -79,11 +84,6 @@ use super::multicast::Multicast;
 use super::shared::Shared;
 use super::stream::header::ANSWER_TIMEOUT;
 use super::tasks::Tasks;
-use crate::protocol::cost::{JoinCost, week_at};
-use crate::protocol::interface::{Command, MAX_FRAME, StreamLoad, Token};
-use crate::protocol::node::{Hello, Input, Output};
-use crate::protocol::seal::Keys;
-use crate::protocol::{Config, Node};
 
 /// A NEBLO node as part of a libp2p swarm.
 ///
@@ -331,16 +331,14 @@ impl Behaviour {
     }
 
     /// Tells the node about the machine's interfaces and routes. `neblo-host` calls it.
-    #[doc(hidden)]
-    pub fn set_network(&mut self, network: Arc<crate::swarm::address_policy::Network>) {
+    pub(crate) fn set_network(&mut self, network: Arc<crate::swarm::address_policy::Network>) {
         if self.addresses.set_network(network) {
             self.inputs.push_back(Input::NetworkChanged);
         }
     }
 
     /// Tells the node which of its listeners' addresses it may name. `neblo-host` calls it.
-    #[doc(hidden)]
-    pub fn set_disclosure(&mut self, disclosure: Option<crate::swarm::address_policy::Disclosure>) {
+    pub(crate) fn set_disclosure(&mut self, disclosure: Option<crate::swarm::address_policy::Disclosure>) {
         self.addresses.set_disclosure(disclosure);
     }
 

@@ -13,14 +13,14 @@ use libp2p_swarm::{
     ConnectionDenied, ConnectionHandler, ConnectionHandlerSelect, ConnectionId, FromSwarm, NetworkBehaviour,
     NotifyHandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
 };
+use neblo_protocol::Timer;
+use neblo_protocol::context::Time;
+use neblo_protocol::node::Input;
 
 use super::Behaviour;
 use super::deadlines::CHECK_EVERY;
 use super::peer::Connection;
 use super::sleep_detector::choose_check_interval;
-use crate::protocol::Timer;
-use crate::protocol::context::Time;
-use crate::protocol::node::Input;
 use crate::swarm::connection::{Handler, ToBehaviour};
 use crate::swarm::counters::count;
 use crate::swarm::event::Event;

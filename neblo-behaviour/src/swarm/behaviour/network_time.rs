@@ -8,8 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libp2p_identity::PeerId;
-
-use crate::protocol::context::Time;
+use neblo_protocol::context::Time;
 
 /// Seconds that the computer's clock may drift from its uptime. A larger jump means that somebody set the clock or the computer slept, so
 /// the node discards the peers' clocks.

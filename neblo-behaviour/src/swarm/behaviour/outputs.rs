@@ -1,9 +1,9 @@
 //! Carries out the node's outputs.
 
 use libp2p_identity::PeerId;
+use neblo_protocol::node::Output;
 
 use super::Behaviour;
-use crate::protocol::node::Output;
 
 impl Behaviour {
     pub(in crate::swarm) fn execute(&mut self, output: Output<PeerId>) {

@@ -7,10 +7,10 @@ use libp2p_core::multiaddr::Protocol;
 use libp2p_core::{ConnectedPoint, Multiaddr};
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::context::{Contact, Time};
+use neblo_protocol::prefix::Prefix;
 
 use super::link::Link;
-use crate::protocol::context::{Contact, Time};
-use crate::protocol::prefix::Prefix;
 use crate::swarm::address::find_relay;
 use crate::swarm::connection::{Job, KeepAlive, Mailbox, ReaderId};
 use crate::swarm::stream::StreamRequest;
@@ -290,12 +290,12 @@ impl PeerState {
         use crate::swarm::connection::lane_queues::{QueuedFrame, URGENT};
 
         let frame = QueuedFrame { bytes: bytes.into(), is_counted: true };
-        assert!(self.link.lanes.push(crate::protocol::interface::Lane::Urgent, frame, URGENT));
+        assert!(self.link.lanes.push(neblo_protocol::interface::Lane::Urgent, frame, URGENT));
     }
 
     /// Takes a waiting frame as a connection would, and loses it.
     #[cfg(test)]
-    pub(in crate::swarm) fn lose_frame(&self, lane: crate::protocol::interface::Lane) {
+    pub(in crate::swarm) fn lose_frame(&self, lane: neblo_protocol::interface::Lane) {
         assert!(self.link.lanes.pop(lane).is_some());
     }
 

@@ -1,11 +1,11 @@
 //! Tells the node how much the streams with each neighbour carry. It need not probe a quiet link as often as a busy one.
 
 use libp2p_identity::PeerId;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::StreamLoad;
+use neblo_protocol::node::Input;
 
 use super::Behaviour;
-use crate::protocol::context::Time;
-use crate::protocol::interface::StreamLoad;
-use crate::protocol::node::Input;
 use crate::swarm::stream::StreamActivity;
 
 impl Behaviour {

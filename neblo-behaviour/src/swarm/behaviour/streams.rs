@@ -4,12 +4,12 @@ use std::collections::HashMap;
 
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::Config;
+use neblo_protocol::context::{Contact, Time};
+use neblo_protocol::interface::{Obstacle, PublicationId, Refusal, StreamHeader, Token};
+use neblo_protocol::node::Input;
 
 use super::Behaviour;
-use crate::protocol::Config;
-use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::{Obstacle, PublicationId, Refusal, StreamHeader, Token};
-use crate::protocol::node::Input;
 use crate::swarm::connection::Job;
 use crate::swarm::counters::count;
 use crate::swarm::handle::{IncomingStream, Pending};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use libp2p_identity::PeerId;
+use neblo_protocol::Timer;
+use neblo_protocol::context::Time;
 
 use super::local_health::LocalHealth;
-use crate::protocol::Timer;
-use crate::protocol::context::Time;
 use crate::swarm::clock::Sleep;
 use crate::swarm::shared::Shared;
 

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libp2p_identity::PeerId;
-
-use crate::protocol::context::Time;
+use neblo_protocol::context::Time;
 
 /// Time on top of the probes, which take 1.2 s at least. That covers a stall of 3 s, and the wait until a lost packet is repeated.
 const PATIENCE: Duration = Duration::from_secs(3);

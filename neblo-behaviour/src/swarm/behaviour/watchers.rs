@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::channel::oneshot;
+use neblo_protocol::interface::Failure;
 use tokio::sync::watch;
 
 use super::Behaviour;
-use crate::protocol::interface::Failure;
 use crate::swarm::clock::{Clock, Sleep};
 use crate::swarm::handle::{Facts, Sleeps};
 
@@ -27,7 +27,7 @@ pub(super) struct Watchers {
     waking: Option<Sleep>,
     /// Stands for the status of a node whose inputs a script answers.
     #[cfg(test)]
-    scripted_status: Option<crate::protocol::interface::Status>,
+    scripted_status: Option<neblo_protocol::interface::Status>,
 }
 
 impl Watchers {
@@ -49,7 +49,7 @@ impl Behaviour {
     }
 
     #[cfg(test)]
-    pub(in crate::swarm) fn script_status(&mut self, status: crate::protocol::interface::Status) {
+    pub(in crate::swarm) fn script_status(&mut self, status: neblo_protocol::interface::Status) {
         self.watchers.scripted_status = Some(status);
     }
 

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
 use libp2p_identity::PeerId;
+use neblo_protocol::shares::Shares;
 use parking_lot::{Condvar, Mutex};
 
-use crate::protocol::shares::Shares;
 use crate::swarm::clock::{Clock, Hold};
 
 /// Items that wait in one lane: messages, requests, or traffic to forward.

@@ -1,7 +1,8 @@
 //! An application's handlers: closures, or types that implement these traits (NEBLO paper §4.2, §4.3).
 
+use neblo_protocol::interface::{Migration, Passage, Regeneration};
+
 use super::jobs::{Ask, Delivery, Responder, Transit};
-use crate::protocol::interface::{Migration, Passage, Regeneration};
 use crate::swarm::handle::Handle;
 
 /// Receives messages (UD) that arrive at a port: `FnMut(&Handle, Delivery)`.

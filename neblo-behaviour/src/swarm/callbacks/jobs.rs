@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{Failure, Passage, Passing, RangeWork};
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::{Failure, Passage, Passing, RangeWork};
+
 use crate::swarm::shared::Shared;
 
 pub(crate) enum Job {

@@ -23,9 +23,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use libp2p_identity::PeerId;
+use neblo_protocol::interface::{Command, Event, Failure, HandlerKind, Ownership, Passing, RangeWork, placement};
+use neblo_protocol::ring::Ring;
 
-use crate::protocol::interface::{Command, Event, Failure, HandlerKind, Ownership, Passing, RangeWork, placement};
-use crate::protocol::ring::Ring;
 use crate::swarm::counters::count;
 use crate::swarm::handle::Handle;
 use crate::swarm::shared::Shared;

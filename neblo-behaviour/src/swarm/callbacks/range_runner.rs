@@ -13,15 +13,15 @@ use futures::channel::oneshot;
 use futures::future::{self, Either};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use neblo_protocol::address::{AddrRange, OverlayAddr};
+use neblo_protocol::backoff::Backoff;
+use neblo_protocol::interface::{MAX_COPIES, Migration, RangeWork, Regeneration, Role, originals};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::jobs::PendingRange;
 use super::range_tasks::{MAX_JOBS, Position, RangeJob, RangeTask};
 use super::running_migration::RunningMigration;
-use crate::address::{AddrRange, OverlayAddr};
-use crate::protocol::backoff::Backoff;
-use crate::protocol::interface::{MAX_COPIES, Migration, RangeWork, Regeneration, Role, originals};
 use crate::swarm::counters::count;
 use crate::swarm::shared::Shared;
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use futures::channel::oneshot;
 use libp2p_identity::PeerId;
+use neblo_protocol::address::AddrRange;
+use neblo_protocol::interface::{Failure, RangeWork};
+use neblo_protocol::node::Node;
 use tokio::sync::mpsc;
 
 use super::jobs::PendingRange;
-use crate::address::AddrRange;
-use crate::protocol::interface::{Failure, RangeWork};
-use crate::protocol::node::Node;
 
 /// Most async range handlers. Further ones are refused as overloaded.
 const MAX_TASKS: usize = 256;

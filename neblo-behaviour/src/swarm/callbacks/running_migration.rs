@@ -1,7 +1,8 @@
 //! Records the places whose data a migration handler is sending. A node that gets such a place back does not have all its data yet.
 
-use crate::address::AddrRange;
-use crate::protocol::interface::{Migration, placement};
+use neblo_protocol::address::AddrRange;
+use neblo_protocol::interface::{Migration, placement};
+
 use crate::swarm::shared::Shared;
 
 /// Marks the places of a migration until it is dropped.

@@ -1,8 +1,7 @@
 //! The places for a program's handlers.
 
 use libp2p_identity::PeerId;
-
-use crate::protocol::interface::{Command, HandlerKind};
+use neblo_protocol::interface::{Command, HandlerKind};
 
 /// The place of one handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

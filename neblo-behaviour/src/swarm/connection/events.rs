@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use libp2p_identity::PeerId;
+use neblo_protocol::WireError;
+use neblo_protocol::interface::{Lane, StreamHeader};
+use neblo_protocol::node::Frame;
 
 use super::lane_queues::LaneQueues;
 use super::mailbox::{BatchGuard, Mailbox};
-use crate::protocol::WireError;
-use crate::protocol::interface::{Lane, StreamHeader};
-use crate::protocol::node::Frame;
 use crate::swarm::stream::Substream;
 
 /// How a peer broke the protocol.

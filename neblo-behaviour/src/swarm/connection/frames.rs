@@ -13,10 +13,9 @@ use bytes::{Buf, Bytes};
 use futures::task::AtomicWaker;
 use futures::{AsyncRead, AsyncWrite};
 use libp2p_swarm::Stream;
+use neblo_protocol::codec::Pieces;
+use neblo_protocol::interface::MAX_FRAME;
 use unsigned_varint::{decode, encode};
-
-use crate::protocol::codec::Pieces;
-use crate::protocol::interface::MAX_FRAME;
 
 /// Size of the read buffer. The rest of a longer frame is read directly into the frame's own memory.
 const READ_BUFFER: usize = 512;

@@ -17,6 +17,10 @@ use libp2p_swarm::handler::{
     FullyNegotiatedOutbound, ProtocolsChange, StreamUpgradeError,
 };
 use libp2p_swarm::{Stream, SubstreamProtocol};
+use neblo_protocol::WireError;
+use neblo_protocol::interface::{Lane, MAX_FRAME, Refusal, StreamHeader};
+use neblo_protocol::link::LinkMessage;
+use neblo_protocol::node::{Frame, Hello};
 
 use super::events::{InboundFrame, ReaderId, ToBehaviour, Violation};
 use super::idle_timeout::{IdleTimeout, IdleTimeouts};
@@ -25,10 +29,6 @@ use super::lanes::{FramingError, LaneReader, LaneWriter, is_not_supported};
 use super::mailbox::{Job, KeepAlive, Mailbox};
 use super::relay_limits::ask_for_limits;
 use super::upgrade::{Negotiated, ProtocolNames, SubstreamKind, Upgrade};
-use crate::protocol::WireError;
-use crate::protocol::interface::{Lane, MAX_FRAME, Refusal, StreamHeader};
-use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Hello};
 use crate::swarm::clock::Sleep;
 use crate::swarm::counters::{add, count};
 use crate::swarm::shared::Shared;

@@ -106,8 +106,8 @@ mod tests {
     use rand::rngs::StdRng;
 
     use super::*;
-    use crate::protocol::context::{Contact, Ctx, Sink, Time};
-    use crate::protocol::link::{LinkEvent, LinkMessage, LinkTimer, LinkUse, Links};
+    use neblo_protocol::context::{Contact, Ctx, Sink, Time};
+    use neblo_protocol::link::{LinkEvent, LinkMessage, LinkTimer, LinkUse, Links};
 
     /// A node that holds a link and hears nothing from the other end.
     #[derive(Default)]

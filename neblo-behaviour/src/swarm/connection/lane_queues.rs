@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::task::AtomicWaker;
+use neblo_protocol::codec::Pieces;
+use neblo_protocol::interface::Lane;
 use parking_lot::Mutex;
-
-use crate::protocol::codec::Pieces;
-use crate::protocol::interface::Lane;
 
 /// Limits of a lane.
 #[derive(Clone, Copy, Debug)]

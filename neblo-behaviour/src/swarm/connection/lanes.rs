@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use libp2p_core::upgrade::NegotiationError;
 use libp2p_swarm::Stream;
+use neblo_protocol::interface::Lane;
 
 use super::events::ReaderId;
 use super::frames::{FrameReader, FrameWriter, ReadError};
 use super::lane_queues::LaneQueues;
-use crate::protocol::interface::Lane;
 use crate::swarm::counters::{Counters, add, count};
 
 /// How often the remote may open a lane on one connection within [`REOPENED_WITHIN`]. Each time may end a link, which costs work.

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::task::AtomicWaker;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::Refusal;
 use parking_lot::Mutex;
 
 use super::events::ReaderId;
 use super::lane_queues::LaneQueues;
-use crate::protocol::context::Time;
-use crate::protocol::interface::Refusal;
 use crate::swarm::stream::{StreamActivity, StreamRequest, Substream};
 
 /// Jobs that may wait in a mailbox. Further ones for streams are refused. The others come only with a new link or substream.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use libp2p_core::upgrade::{InboundUpgrade, OutboundUpgrade, UpgradeInfo};
 use libp2p_swarm::{Stream, StreamProtocol};
+use neblo_protocol::interface::Lane;
 
 use super::relay_limits::HOP_PROTOCOL;
-use crate::protocol::interface::Lane;
 
 /// The content of a substream. Each kind has a protocol name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

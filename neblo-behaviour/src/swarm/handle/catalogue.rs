@@ -6,10 +6,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::Stream;
+use neblo_protocol::catalogue_rpc::SavedCatalogue;
+use neblo_protocol::interface::{CatalogueState, Hit, ShelfRow};
 
 use super::Handle;
-use crate::protocol::catalogue_rpc::SavedCatalogue;
-use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
 use crate::swarm::catalogue::CatalogueEvent;
 use crate::swarm::shared::Shared;
 

@@ -1,8 +1,9 @@
 //! Reads and changes the node's circle.
 
+use neblo_protocol::circle::{CircleStatus, Closing, CodeKey, Removal};
+use neblo_protocol::interface::{Answer, Command, Failure};
+
 use super::Handle;
-use crate::protocol::circle::{CircleStatus, Closing, CodeKey, Removal};
-use crate::protocol::interface::{Answer, Command, Failure};
 
 /// # Circles
 impl Handle {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use futures::SinkExt;
 use futures::channel::{mpsc, oneshot};
 use libp2p_identity::PeerId;
+use neblo_protocol::interface::{Answer, Command, Failure, Token};
 use tokio::sync::watch;
 
 use super::{Facts, Handle};
-use crate::protocol::interface::{Answer, Command, Failure, Token};
 use crate::swarm::callbacks::{LeftoverChecks, PendingRange, RangeTask, Reader, Slot};
 use crate::swarm::clock::Clock;
 use crate::swarm::event::LookupEvent;

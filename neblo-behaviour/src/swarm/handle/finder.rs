@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures::future::{BoxFuture, MaybeDone, maybe_done, pending, select};
 use futures::{FutureExt, StreamExt};
 use libp2p_identity::PeerId;
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn};
 
 use super::catalogue::RowFilter;
 use super::lookup::HomeSearch;
 use super::{Handle, Lookup, Race};
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn};
 use crate::swarm::event::LookupEvent;
 use crate::swarm::stream::AnonymousStream;
 

@@ -4,10 +4,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use futures::channel::oneshot;
+use neblo_protocol::interface::{Failure, HandlerKind, RangeWork};
+use neblo_protocol::node::check_port;
 
 use super::{Handle, Request};
-use crate::protocol::interface::{Failure, HandlerKind, RangeWork};
-use crate::protocol::node::check_port;
 use crate::swarm::callbacks::{
     Forwarder, Job, MessageReceiver, MigrationHandler, PendingRange, RangeChange, RangeRunner, Reader,
     RegenerationHandler, RequestReceiver, RunningMigration, Slot,

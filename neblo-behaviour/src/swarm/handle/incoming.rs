@@ -8,9 +8,9 @@ use std::task::{Context, Poll};
 
 use futures::channel::mpsc;
 use futures::{Stream, StreamExt};
+use neblo_protocol::interface::{Failure, PublicationId, Refusal};
 use parking_lot::Mutex;
 
-use crate::protocol::interface::{Failure, PublicationId, Refusal};
 use crate::swarm::stream::session::{self, Ticket};
 use crate::swarm::stream::{AnonymousStream, OwnStream};
 

@@ -1,10 +1,10 @@
 //! Takes peers that a program finds while its node runs.
 
 use libp2p_core::Multiaddr;
+use neblo_protocol::interface::{Command, Failure};
 
 use super::membership::group_by_peer;
 use super::{Handle, Request};
-use crate::protocol::interface::{Command, Failure};
 
 impl Handle {
     /// Names peers that the program has found, for example on the home network. It may do so before it has joined.

@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt};
+use neblo_protocol::interface::{CatalogueState, Command, Failure, ShelfRow};
+use neblo_protocol::leader_rpc::LONGEST_WINDOW;
 
 use super::Handle;
 use super::catalogue::RowFilter;
 use super::commands::{CancelGuard, Pending, Request};
-use crate::protocol::interface::{CatalogueState, Command, Failure, ShelfRow};
-use crate::protocol::leader_rpc::LONGEST_WINDOW;
 use crate::swarm::clock::Sleep;
 use crate::swarm::counters::count;
 use crate::swarm::event::LookupEvent;

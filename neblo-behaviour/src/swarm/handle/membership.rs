@@ -10,11 +10,11 @@ use futures::future::try_join_all;
 use libp2p_core::Multiaddr;
 use libp2p_core::multiaddr::Protocol;
 use libp2p_identity::PeerId;
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::context::Contact;
+use neblo_protocol::interface::{Answer, Command, Failure, Token};
 
 use super::{Handle, Request};
-use crate::address::OverlayAddr;
-use crate::protocol::context::Contact;
-use crate::protocol::interface::{Answer, Command, Failure, Token};
 use crate::swarm::callbacks::{LEFTOVER_CHECK_WITHIN, LeftoverChecks};
 use crate::swarm::open_connections::CloseOrder;
 
@@ -99,8 +99,7 @@ impl Handle {
     }
 
     /// Does the first half of [`shutdown`](Self::shutdown). A host leaves in its own way.
-    #[doc(hidden)]
-    pub async fn drain_connections(&self) -> io::Result<()> {
+    pub(crate) async fn drain_connections(&self) -> io::Result<()> {
         let connections = &self.shared.connections;
         let _closing = connections.close_all(CloseOrder::Close);
         while self.clock().timeout(self.polled_within, connections.wait_until_empty()).await.is_err() {
@@ -149,14 +148,12 @@ impl Handle {
     }
 
     /// Returns whether the program has a handler for migrations, so that leaving may take a minute.
-    #[doc(hidden)]
-    pub fn migrates_data(&self) -> bool {
+    pub(crate) fn migrates_data(&self) -> bool {
         self.shared.migrates_data.load(Ordering::Relaxed)
     }
 
     /// Closes all connections, and waits a moment until their other ends know. [`leave`](Self::leave) does that first.
-    #[doc(hidden)]
-    pub async fn close_connections(&self) {
+    pub(crate) async fn close_connections(&self) {
         let _closing = self.shared.connections.close_all(CloseOrder::Leave);
         let _late = self.clock().timeout(FAREWELL_TIMEOUT, self.shared.connections.wait_until_empty()).await;
     }

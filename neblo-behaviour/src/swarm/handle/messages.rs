@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::{Command, Failure, HandlerKind, Recipients};
 
 use super::receivers::Jobs;
 use super::{Handle, Messages, Pending, Request, Requests, ResponseHandle};
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{Command, Failure, HandlerKind, Recipients};
 use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 
 /// # Advanced: messages to overlay addresses

@@ -72,6 +72,7 @@ use std::time::Duration;
 
 use futures::channel::mpsc;
 use libp2p_identity::PeerId;
+use neblo_protocol::interface::DEFAULT_DEADLINE;
 
 pub use self::catalogue::Catalogue;
 pub use self::directory::{Directory, DirectoryEvent};
@@ -96,7 +97,6 @@ pub(crate) use self::service_link::check_name;
 pub(crate) use self::watcher::{Facts, Sleeps};
 
 use super::shared::Shared;
-use crate::protocol::interface::DEFAULT_DEADLINE;
 
 /// Time limit for joining a network. Tuned by hand: a small ring admits one node at a time, and waits 40 s for one that is silent.
 const JOINED_WITHIN: Duration = Duration::from_secs(600);

@@ -5,8 +5,9 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
+use neblo_protocol::interface::{Announcement, Failure, PublicationId};
+
 use super::Handle;
-use crate::protocol::interface::{Announcement, Failure, PublicationId};
 use crate::swarm::offers::OfferState;
 
 impl Handle {
@@ -60,8 +61,7 @@ pub struct Offer {
 
 impl Offer {
     /// Lets its row stay in a circle's catalogue when it is dropped. A row that went with its program would name that program's node.
-    #[doc(hidden)]
-    pub fn linger(&self) {
+    pub(crate) fn linger(&self) {
         self.handle.shared.offers.lock().find(self.id).into_iter().for_each(|wanted_offer| wanted_offer.lingers = true);
     }
 

@@ -3,12 +3,12 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use neblo_protocol::interface::{Failure, Hit, Refusal, key_query};
 use parking_lot::Mutex;
 
 use super::publications::CONNECT_TIMEOUT;
 use super::service_link::{Target, check_name};
 use super::{Finder, Handle, RETRY_AFTER};
-use crate::protocol::interface::{Failure, Hit, Refusal, key_query};
 use crate::swarm::stream::AnonymousStream;
 
 /// Time limit for the leaders' answers.

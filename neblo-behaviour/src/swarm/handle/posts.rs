@@ -4,10 +4,10 @@ use std::io;
 use std::time::SystemTime;
 
 use futures::FutureExt;
+use neblo_protocol::interface::{Answer, Command, Failure, PostRecord, Retries, Submitted, TopicEntry};
 
 use super::circle::check_answer;
 use super::{Handle, Request};
-use crate::protocol::interface::{Answer, Command, Failure, PostRecord, Retries, Submitted, TopicEntry};
 use crate::swarm::posts::{Drafts, keep_saving, to_day, to_system_time};
 
 /// # Holding and saving posts

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::channel::oneshot;
 use libp2p_identity::PeerId;
+use neblo_protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
 
 use super::{Directory, Handle, Incoming, Pending, Request};
-use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
 use crate::swarm::stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA};
 
 /// Time limit for a stream, from the command to the end of the handshake.

@@ -4,10 +4,10 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::{Failure, Recipients};
 
 use super::{Handle, RETRY_AFTER};
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{Failure, Recipients};
 use crate::swarm::callbacks::{Ask, Responder};
 
 /// Time limit for one answer. Then the question is sent again.

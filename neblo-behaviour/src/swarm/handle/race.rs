@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use neblo_protocol::interface::{Failure, Hit};
 
-use crate::protocol::interface::{Failure, Hit};
 use crate::swarm::clock::Clock;
 
 /// Time limit of the first race. It grows by half after each failure. Tuned by hand: a stream opens within a second, and a publisher that

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use neblo_protocol::client::AnonymitySet;
+use neblo_protocol::interface::{Command, Details, Failure, Purpose, Status};
+
 use super::{Handle, Request};
-use crate::protocol::client::AnonymitySet;
-use crate::protocol::interface::{Command, Details, Failure, Purpose, Status};
 
 /// Time limit for the node's status. A polled swarm answers at once.
 const STATUS_WITHIN: Duration = Duration::from_secs(5);
@@ -143,7 +144,7 @@ pub(super) fn find_missing(status: &Status, details: &Details, allow_weak: bool)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::address::OverlayAddr;
+    use neblo_protocol::address::OverlayAddr;
 
     #[test]
     fn each_state_names_what_is_missing() {

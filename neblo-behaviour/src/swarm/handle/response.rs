@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use neblo_protocol::interface::{Answer, Failure};
 
 use super::commands::CancelGuard;
-use crate::protocol::interface::{Answer, Failure};
 
 /// A request that waits for its response (`RES_wait` and `RES_test` in the paper). Dropping it cancels the request.
 ///

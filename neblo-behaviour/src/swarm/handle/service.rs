@@ -7,10 +7,10 @@ use std::task::{Context, Poll};
 
 use futures::{FutureExt, StreamExt};
 use tokio::sync::Semaphore;
+use neblo_protocol::interface::{Announcement, Failure, Refusal};
 
 use super::service_link::{check_name, write_link};
 use super::{Handle, Incoming, Offer};
-use crate::protocol::interface::{Announcement, Failure, Refusal};
 use crate::swarm::stream::AnonymousStream;
 
 /// Streams that one service handles at once.

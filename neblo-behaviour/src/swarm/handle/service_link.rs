@@ -4,10 +4,10 @@
 //! neblo-service:<64 hex digits>/<name>
 //! ```
 
+use neblo_protocol::interface::{Failure, Hit};
+
 #[cfg(test)]
 mod fuzz;
-
-use crate::protocol::interface::{Failure, Hit};
 
 const SCHEME: &str = "neblo-service:";
 /// Longest name of a service in bytes.

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use neblo_protocol::interface::{Details, Failure, Obstacle, Status};
+
 use super::ready::find_missing;
-use crate::protocol::interface::{Details, Failure, Obstacle, Status};
 
 /// How a node is doing. [`Handle::states`](super::Handle::states) yields it. As text, it says what is missing, and what helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

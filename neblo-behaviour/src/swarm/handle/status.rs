@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use libp2p_identity::PeerId;
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::interface::{Answer, Command, Details, Failure, Ownership, Status};
 
 use super::{Handle, Request};
-use crate::address::OverlayAddr;
-use crate::protocol::interface::{Answer, Command, Details, Failure, Ownership, Status};
 use crate::swarm::clock::Clock;
 
 /// # State of the node

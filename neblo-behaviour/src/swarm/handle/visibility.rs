@@ -1,9 +1,9 @@
 //! Serves and connects without hiding this node.
 
 use libp2p_identity::PeerId;
+use neblo_protocol::interface::{Command, Failure};
 
 use super::{Handle, Request};
-use crate::protocol::interface::{Command, Failure};
 use crate::swarm::offers::Anonymity;
 
 /// # Services that need not hide

@@ -11,11 +11,11 @@ use futures::future::select;
 use futures::stream::{BoxStream, unfold};
 use futures::{SinkExt, Stream, StreamExt};
 use libp2p_identity::PeerId;
+use neblo_protocol::interface::{Details, Failure, Purpose, Status};
 use tokio::sync::{Notify, watch};
 
 use super::ready::find_missing;
 use super::{Handle, Request, State};
-use crate::protocol::interface::{Details, Failure, Purpose, Status};
 
 /// A node at one moment. [`Watcher::get`] returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]

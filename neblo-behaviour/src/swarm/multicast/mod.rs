@@ -17,15 +17,15 @@ use libp2p_gossipsub as gossipsub;
 use libp2p_identity::PeerId;
 use libp2p_swarm::behaviour::{ConnectionClosed, ConnectionEstablished};
 use libp2p_swarm::{ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler, THandlerInEvent, ToSwarm};
+use neblo_protocol::catalogue_rpc::is_catalogue_news;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::Verdict;
 
 use self::gate::InnerOut;
 pub(crate) use self::gate::{Gate, GateIn};
 use super::clock::Clock;
 use super::counters::count;
 use super::shared::Shared;
-use crate::protocol::catalogue_rpc::is_catalogue_news;
-use crate::protocol::context::Time;
-use crate::protocol::interface::Verdict;
 
 /// Largest message: twice the size of an envelope around a sealed 16 KiB record.
 const MAX_MESSAGE: usize = 32 * 1024;

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_protocol::interface::PostRecord;
 use rand::RngExt;
 
-use crate::protocol::interface::PostRecord;
 use crate::swarm::Clock;
 use crate::swarm::shared::Shared;
 

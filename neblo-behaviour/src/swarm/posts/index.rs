@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::task::Waker;
 
+use neblo_protocol::Config;
+use neblo_protocol::interface::{BatchSchedule, TopicEntry};
+
 use super::post::{Post, PostId};
-use crate::protocol::Config;
-use crate::protocol::interface::{BatchSchedule, TopicEntry};
 
 #[derive(Debug, Default)]
 pub(crate) struct PostIndex {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::protocol::interface::{POST_LIFETIME_DAYS, TopicEntry};
+use neblo_protocol::interface::{POST_LIFETIME_DAYS, TopicEntry};
 
 const SECONDS_PER_DAY: u64 = 86_400;
 

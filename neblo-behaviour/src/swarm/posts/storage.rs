@@ -6,8 +6,8 @@ use std::io;
 use std::task::{Poll, Waker};
 
 use futures::channel::oneshot;
+use neblo_protocol::interface::PostRecord;
 
-use crate::protocol::interface::PostRecord;
 use crate::swarm::Handle;
 
 /// The changes that wait for the storage. A later change of a record replaces the earlier one, so the room for posts limits them.

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::protocol::context::Time;
-use crate::protocol::interface::StreamLoad;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::StreamLoad;
 
 /// Microseconds for which any traffic keeps a link busy. That is long enough for one probe.
 const BUSY_FOR: u64 = 900_000;

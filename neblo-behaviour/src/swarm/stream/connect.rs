@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::AsyncWriteExt;
 use futures::channel::oneshot;
 use futures::future::{Either, select};
+use neblo_protocol::interface::{Failure, PublicationId, Refusal, StreamHeader, Token};
 use void::Void;
 
 use super::AnonymousStream;
@@ -15,7 +16,6 @@ use super::header;
 use super::own_stream::OwnStream;
 use super::session::{Initiator, Ticket};
 use super::substream::Substream;
-use crate::protocol::interface::{Failure, PublicationId, Refusal, StreamHeader, Token};
 use crate::swarm::shared::Shared;
 
 /// A call of `Handle::connect` that waits for a stream.

@@ -7,9 +7,9 @@ use std::io;
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use neblo_protocol::interface::{Refusal, StreamHeader};
 
 use super::substream::Substream;
-use crate::protocol::interface::{Refusal, StreamHeader};
 
 /// How long a peer may take to send its header or answer ours.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite};
+use neblo_protocol::interface::Refusal;
 
 use super::header;
 use super::substream::Substream;
-use crate::protocol::interface::Refusal;
 use crate::swarm::clock::Clock;
 use crate::swarm::counters::add;
 use crate::swarm::shared::Shared;

@@ -3,12 +3,13 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
+use neblo_protocol::interface::{Refusal, StreamHeader};
+
 use super::connect::ConnectAttempt;
 use super::header::{ANSWER_TIMEOUT, forward, refuse, request};
 use super::own_stream::{EndGuard, OwnStream};
 use super::splice::Splice;
 use super::substream::Substream;
-use crate::protocol::interface::{Refusal, StreamHeader};
 use crate::swarm::counters::count;
 use crate::swarm::shared::Shared;
 

@@ -2,11 +2,12 @@
 
 use std::sync::mpsc;
 
-use super::*;
-use crate::address::{AddrRange, OverlayAddr};
-use crate::protocol::interface::{
+use neblo_protocol::address::{AddrRange, OverlayAddr};
+use neblo_protocol::interface::{
     Command, Event, Failure, Migration, Passage, Passing, PublicationId, RangeWork, Regeneration, Role,
 };
+
+use super::*;
 use crate::swarm::{Handle, LookupEvent, Transit};
 
 const RANGE: AddrRange = AddrRange { after: OverlayAddr(1), to: OverlayAddr(9) };

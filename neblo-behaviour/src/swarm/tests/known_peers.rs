@@ -6,9 +6,9 @@ use futures::FutureExt;
 use libp2p_core::transport::ListenerId;
 use libp2p_swarm::behaviour::NewListenAddr;
 use libp2p_swarm::{FromSwarm, ToSwarm};
+use neblo_protocol::interface::Event as NodeEvent;
 
 use super::*;
-use crate::protocol::interface::Event as NodeEvent;
 use crate::swarm::Event;
 
 fn parse(address: &str) -> Multiaddr {

@@ -1,9 +1,10 @@
 //! Links in a swarm whose connections NEBLO must not close.
 
+use neblo_protocol::node::Hello;
+use neblo_protocol::ring::{Nudge, RingMessage};
+
 use super::connections::connected_twice;
 use super::*;
-use crate::protocol::node::Hello;
-use crate::protocol::ring::{Nudge, RingMessage};
 
 /// A frame that must not be lost.
 fn nudge() -> Frame<PeerId> {

@@ -26,15 +26,15 @@ use libp2p_core::Multiaddr;
 use libp2p_core::upgrade::Version;
 use libp2p_identity::{Keypair, PeerId};
 use libp2p_swarm::{NetworkBehaviour, Swarm};
+use neblo_protocol::Config;
+use neblo_protocol::context::Contact;
+use neblo_protocol::interface::Lane;
+use neblo_protocol::link::LinkMessage;
+use neblo_protocol::node::{Frame, Input, Output};
 use neblo_testing::Testnet;
 
 use self::testnet::{start, start_as, start_lazy};
 use super::{Behaviour, Clock, QuicWindows, SwarmConfig};
-use crate::protocol::Config;
-use crate::protocol::context::Contact;
-use crate::protocol::interface::Lane;
-use crate::protocol::link::LinkMessage;
-use crate::protocol::node::{Frame, Input, Output};
 
 /// Time in which each step of a test must be done.
 const PATIENCE: Duration = Duration::from_secs(20);

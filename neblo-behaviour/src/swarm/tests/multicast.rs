@@ -1,7 +1,8 @@
 //! The leaders' multicast.
 
+use neblo_protocol::interface::Verdict;
+
 use super::*;
-use crate::protocol::interface::Verdict;
 
 fn find_message(node: &mut Swarm<Behaviour>, bytes: &[u8]) -> Option<(u64, PeerId)> {
     inputs(node).iter().find_map(|input| match input {

@@ -1,8 +1,9 @@
 //! A node learns the network's time from its peers.
 
+use neblo_protocol::interface::MAX_FRAME;
+use neblo_protocol::node::Hello;
+
 use super::*;
-use crate::protocol::interface::MAX_FRAME;
-use crate::protocol::node::Hello;
 
 #[test]
 fn a_node_notices_that_its_clock_is_an_hour_behind() {

@@ -1,10 +1,10 @@
 //! `Handle::offer` with a script that answers its commands.
 
 use futures::FutureExt;
+use neblo_protocol::interface::{Announcement, Answer, Command, Event as NodeEvent, Failure, Purpose};
 
 use super::open::{answer, next_command};
 use super::*;
-use crate::protocol::interface::{Announcement, Answer, Command, Event as NodeEvent, Failure, Purpose};
 use crate::swarm::OfferState;
 
 fn announcement() -> Announcement {

@@ -1,11 +1,12 @@
 //! `Handle::open` and `Handle::find` with a script that answers their commands.
 
+use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::codec::Blob;
+use neblo_protocol::interface::{Answer, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query};
+use neblo_protocol::seal::Keys;
+
 use super::streams::wait_for_request;
 use super::*;
-use crate::address::OverlayAddr;
-use crate::protocol::codec::Blob;
-use crate::protocol::interface::{Answer, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query};
-use crate::protocol::seal::Keys;
 use crate::swarm::keys::SwarmKeys;
 
 /// Waits for the next command of the first node's program.

@@ -4,12 +4,12 @@ use std::io::ErrorKind;
 
 use futures::channel::oneshot;
 use futures::{AsyncReadExt, AsyncWriteExt};
+use neblo_protocol::interface::{Answer, Failure, PublicationId, Refusal, StreamHeader};
+use neblo_protocol::seal::Keys;
 
 use super::connections::connected_twice;
 use super::testnet::start_with;
 use super::*;
-use crate::protocol::interface::{Answer, Failure, PublicationId, Refusal, StreamHeader};
-use crate::protocol::seal::Keys;
 use crate::swarm::handle::Pending;
 use crate::swarm::keys::SwarmKeys;
 use crate::swarm::stream::{ConnectCall, OpenStream, StreamPurpose, StreamRequest};

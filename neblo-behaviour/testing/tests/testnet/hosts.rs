@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::{gossipsub, identity::Keypair};
 use neblo_host::circle::{CircleStatus, InviteOptions, Network};
-use neblo_host::code::{Scheme, envelope};
 use neblo_host::{Builder, Error, Folder, Host, JoinCode, Joined};
+use neblo_host::{code::Scheme, internal::envelope};
 use neblo_testing::{Machine, Testnet, run};
 use tempfile::{TempDir, tempdir};
 

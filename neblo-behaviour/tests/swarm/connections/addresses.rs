@@ -1,5 +1,7 @@
 //! The addresses of listeners, and the callers that can reach them.
 
+use neblo_behaviour::internal::AddressExt;
+
 use super::*;
 
 #[test]
@@ -81,7 +83,7 @@ fn a_dropped_listener_refuses_callers_and_its_connections_still_resume() {
 
 #[test]
 fn a_listener_resumes_only_connections_that_it_knows() {
-    use neblo_behaviour::net::layers::{EARLY, ResumeToken, send_password, send_token};
+    use neblo_behaviour::internal::layers::{EARLY, ResumeToken, send_password, send_token};
     run(async |net| {
         let nodes = net.start_nodes(4).await;
         let (_listener, caller, callee) = connect(nodes[1].handle(), nodes[2].handle()).await;

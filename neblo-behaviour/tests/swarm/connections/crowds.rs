@@ -1,7 +1,7 @@
 //! Many callers, and greedy ones.
 
 use futures::future::join_all;
-use neblo_behaviour::budget::MemoryBudget;
+use neblo_behaviour::MemoryBudget;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join;
-use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_protocol::backoff::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

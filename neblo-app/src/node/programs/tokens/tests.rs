@@ -1,5 +1,6 @@
 //! Tests which tokens the node grants, how long they last, and when their port is open.
 
+use neblo_behaviour::internal::AddressExt;
 use neblo_behaviour::net::Address;
 
 use super::*;

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use neblo_behaviour::protocol::backoff::Backoff;
+use neblo_protocol::backoff::Backoff;
 use rand::RngExt;
 
 use super::lessor::Lessor;

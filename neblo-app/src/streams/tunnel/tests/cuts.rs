@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite};
-use neblo_behaviour::net::layers::{ResumableStream, StreamSupply};
+use neblo_behaviour::internal::layers::{ResumableStream, StreamSupply};
 use tokio_util::compat::Compat;
 
 use super::*;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use libp2p::kad::{GetClosestPeersError, PeerInfo, QueryId, QueryResult, RecordKey};
 use libp2p::{Multiaddr, PeerId};
-use neblo_behaviour::protocol::backoff::Backoff;
-use neblo_behaviour::swarm::address_policy::list_relay_addresses;
+use neblo_behaviour::internal::address_policy::list_relay_addresses;
+use neblo_protocol::backoff::Backoff;
 
 use crate::behaviour::Dht;
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use neblo_behaviour::swarm::address::ip;
+use neblo_behaviour::internal::address::ip;
 
 /// Parses `/ip4/HOST/udp/PORT/quic-v1`, or the same with `ip6`. A peer may follow, but no circuit.
 pub(super) fn parse_address(address: &Multiaddr) -> Option<SocketAddr> {

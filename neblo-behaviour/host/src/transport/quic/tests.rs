@@ -8,6 +8,7 @@ use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::Endpoint;
 use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt, SubstreamBox};
 use libp2p::identity::Keypair;
+use neblo_behaviour::internal::MemoryBudgetExt;
 use neblo_behaviour::{Config, swarm::QuicWindows};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;

@@ -173,7 +173,6 @@ impl<P: Peer> Topics<P> {
                     outgoing.batch = batch;
                 }
                 outgoing.taken_by = Some(tag);
-                outgoing.has_old_holder |= receipt.state.is_none();
             }
             _ => {}
         });

@@ -47,8 +47,6 @@ impl Record {
     /// Returns the day with whose posts it expires.
     fn find_last_day(&self) -> u32 {
         match self {
-            // After that, nothing would tell whether it has appeared.
-            Self::Outgoing(outgoing) if outgoing.has_old_holder => outgoing.entry.day(),
             Self::Outgoing(outgoing) if outgoing.taken_by.is_none() || outgoing.entry.is_withdrawal() => {
                 day_at(outgoing.batch)
             }
@@ -148,8 +146,7 @@ impl<P> Author<P> {
     pub(in crate::topics) fn forget_covered(&mut self, id: &Id, is_withdrawal: bool) -> Option<PostRecord> {
         let is_covered = match self.outbox.get(id)? {
             Record::Outgoing(outgoing) => is_withdrawal || !outgoing.entry.is_withdrawal(),
-            // It has published the withdrawal itself, and must still reach a holder.
-            Record::Recall(recall) => is_withdrawal && (recall.untold.is_empty() || !recall.has_old_holder),
+            Record::Recall(_) => is_withdrawal,
         };
         is_covered.then(|| self.outbox.remove(id)).map(|_| describe_change(id, None))
     }

@@ -105,7 +105,7 @@ impl<P: Peer> Topics<P> {
             _ if !self.author.outbox.fits(entry) => return Err(Failure::NoRoom),
             _ => {
                 let (entry, holders, allow_weak) = (entry.clone(), List::default(), call.allow_weak);
-                Outgoing { entry, batch, holders, taken_by: None, allow_weak, has_old_holder: false }
+                Outgoing { entry, batch, holders, taken_by: None, allow_weak }
             }
         };
         if outgoing.taken_by.is_some() && (call.caller.is_some() || !self.needs_repeat(&outgoing, ctx.unix)) {

@@ -19,12 +19,11 @@ use crate::topics::message::{Id, PostState, Recall};
 use crate::topics::{TopicCtx, Topics};
 
 impl Recall {
-    /// Records a holder's confirmation. Without a state, it does not say what the holder had.
+    /// Records a holder's confirmation.
     pub(super) fn record_receipt(&mut self, holder: HolderTag, state: Option<u8>) {
         self.untold = List::chop(self.untold.iter().copied().filter(|other| *other != holder).collect());
         self.was_held |= state == Some(PostState::Held as u8);
         self.has_appeared |= state == Some(PostState::Appeared as u8);
-        self.has_old_holder |= state.is_none();
     }
 }
 
@@ -72,19 +71,17 @@ impl<P: Peer> Topics<P> {
                 is_recall: true,
             }));
         }
-        // A holder that names no state may have published the post already, and would withdraw it only with its next batch.
-        let needs_withdrawal = recall.has_old_holder && call.batch.is_none();
         if call.caller.is_none() {
             return Ok(Step::Finish);
         }
-        let is_post_known = call.has_checksum() || recall.was_held || recall.has_old_holder;
+        let is_post_known = call.has_checksum() || recall.was_held;
         let knows_holders = match &call.custody {
             Some(custody) => is_post_known && ctx.unix < custody.batch,
             // A token without custody is from release 0.2.3, whose author has stored nothing to repeat.
             None => is_post_known || Some(call.entry.day()) < self.find_agreed_oldest_day(ctx),
         };
         let is_sure = recall.untold.is_empty() && (recall.is_complete || knows_holders);
-        let entry = if needs_withdrawal { call.entry.clone() } else { create_tombstone(secret, recall.day) };
+        let entry = create_tombstone(secret, recall.day);
         // The moment of a tombstone tells nothing if its post never appears.
         match self.plan_posting(ctx, call, entry, call.batch.filter(|_| !is_sure))? {
             Step::Finish if !is_sure => {
@@ -153,7 +150,6 @@ impl<P: Peer> Topics<P> {
             allow_weak: call.allow_weak,
             was_held: false,
             has_appeared: false,
-            has_old_holder: false,
             is_dormant: false,
         };
         self.change_outbox(ctx, call.id, |record| *record = Some(recall.clone().into()));
@@ -176,7 +172,6 @@ impl<P: Peer> Topics<P> {
                 allow_weak: outgoing.allow_weak,
                 was_held: false,
                 has_appeared: false,
-                has_old_holder: false,
                 is_dormant: true,
             };
             (!self.log.covers(id, false)).then_some((*id, recall))

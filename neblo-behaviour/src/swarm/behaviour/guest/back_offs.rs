@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libp2p_identity::PeerId;
+use neblo_protocol::backoff::Backoff;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::Obstacle;
+use neblo_protocol::node::Input;
 use rand::RngExt;
 
-use crate::protocol::backoff::Backoff;
-use crate::protocol::context::Time;
-use crate::protocol::interface::Obstacle;
-use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::link_lifetime::LinkEnd;
 use crate::swarm::behaviour::peer::PeerState;

@@ -4,10 +4,10 @@ use std::fmt;
 
 use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
+use neblo_protocol::context::Peer;
+use neblo_protocol::interface::Obstacle;
+use neblo_protocol::node::Input;
 
-use crate::protocol::context::Peer;
-use crate::protocol::interface::Obstacle;
-use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::link_lifetime::LinkEnd;
 use crate::swarm::event::Event;

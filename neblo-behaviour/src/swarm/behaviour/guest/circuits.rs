@@ -14,12 +14,12 @@ use std::time::Duration;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::Obstacle;
+use neblo_protocol::node::Hello;
+use neblo_protocol::rate::{Bucket, Limit};
 use rand::RngExt;
 
-use crate::protocol::context::Time;
-use crate::protocol::interface::Obstacle;
-use crate::protocol::node::Hello;
-use crate::protocol::rate::{Bucket, Limit};
 use crate::swarm::address::find_relay;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::link_lifetime::LinkEnd;

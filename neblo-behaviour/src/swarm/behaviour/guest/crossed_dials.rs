@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::context::Time;
 
-use crate::protocol::context::Time;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::PeerState;
 

@@ -26,6 +26,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libp2p_identity::{Keypair, PeerId};
 use libp2p_swarm::{ConnectionId, DialError, FromSwarm, ListenError};
+use neblo_protocol::Config;
+use neblo_protocol::context::{Contact, Time};
+use neblo_protocol::interface::Command;
 
 pub use self::bans::BanCost;
 pub(super) use self::circuits::CircuitSlot;
@@ -40,9 +43,6 @@ use self::setup::Setup;
 use super::deadlines::CHECK_EVERY;
 use super::peer::PeerKind;
 use super::{Behaviour, SwarmConfig};
-use crate::protocol::Config;
-use crate::protocol::context::{Contact, Time};
-use crate::protocol::interface::Command;
 
 /// The state of this node's manners.
 pub(super) struct Guest {

@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use libp2p_core::Multiaddr;
 use libp2p_core::transport::ListenerId;
 use libp2p_swarm::FromSwarm;
+use neblo_protocol::interface::Command;
 
-use crate::protocol::interface::Command;
 use crate::swarm::address::is_circuit;
 use crate::swarm::address_policy::{Scope, classify};
 use crate::swarm::behaviour::Behaviour;

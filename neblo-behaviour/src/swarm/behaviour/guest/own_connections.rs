@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionId;
+use neblo_protocol::context::Time;
+use neblo_protocol::node::Input;
 
-use crate::protocol::context::Time;
-use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::{Connection, PeerState};
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 use libp2p_connection_limits::Exceeded;
 use libp2p_identity::PeerId;
 use libp2p_swarm::ConnectionDenied;
+use neblo_protocol::context::Time;
+use neblo_protocol::interface::Need;
+use neblo_protocol::node::Input;
 
 use super::back_offs::CLOSES_WITHIN;
-use crate::protocol::context::Time;
-use crate::protocol::interface::Need;
-use crate::protocol::node::Input;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::PeerState;
 

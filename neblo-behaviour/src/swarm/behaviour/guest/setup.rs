@@ -2,10 +2,9 @@
 
 use libp2p_identity::{KeyType, Keypair, PeerId};
 use libp2p_swarm::dial_opts::{DialOpts, PeerCondition};
-
-use crate::protocol::Config;
-use crate::protocol::interface::Failure;
-use crate::protocol::node::Hello;
+use neblo_protocol::Config;
+use neblo_protocol::interface::Failure;
+use neblo_protocol::node::Hello;
 
 const WRONG_KEY_TYPE: &str = "the swarm's key must be Ed25519 or secp256k1, because members sign with it";
 const OTHER_KEY: &str = "NEBLO's key is not that of the swarm: pass the swarm's own key to `Behaviour::new`";

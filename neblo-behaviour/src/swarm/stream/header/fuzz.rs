@@ -5,8 +5,8 @@ use futures::io::Cursor;
 use unsigned_varint::encode;
 
 use super::parse;
-use crate::protocol::interface::StreamHeader;
 use neblo_fuzz::{Run, fuzz_tests};
+use neblo_protocol::interface::StreamHeader;
 
 fn write(header: &StreamHeader) -> Vec<u8> {
     let header = header.to_bytes();

@@ -7,10 +7,10 @@ use futures::executor::block_on;
 use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
 
 use super::testing::{Pipe, duplex, initiate, respond};
-use crate::protocol::interface::PublicationId;
-use crate::protocol::seal::Keys;
 use crate::swarm::keys::SwarmKeys;
 use neblo_fuzz::{Inputs, Run};
+use neblo_protocol::interface::PublicationId;
+use neblo_protocol::seal::Keys;
 
 const ID: PublicationId = PublicationId([5; 32]);
 const WINDOW: usize = 1 << 20;

@@ -8,10 +8,10 @@
 use std::io;
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use neblo_protocol::interface::PublicationId;
 use snow::{Builder, HandshakeState};
 
 use super::{HANDSHAKE_TIMEOUT, Session, VERSION};
-use crate::protocol::interface::PublicationId;
 use crate::swarm::clock::Clock;
 
 const PATTERN: &str = "Noise_NK_25519_ChaChaPoly_BLAKE2s";

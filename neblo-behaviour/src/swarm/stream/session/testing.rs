@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
 use futures::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use neblo_protocol::interface::PublicationId;
 
 use super::{Initiator, Session};
-use crate::protocol::interface::PublicationId;
 use crate::swarm::clock::Clock;
 
 /// One direction: the bytes in transit, and all bytes that ever passed.

@@ -6,12 +6,12 @@ use futures::executor::{LocalPool, block_on};
 use futures::future::{RemoteHandle, join, join3};
 use futures::task::LocalSpawnExt;
 use futures::{AsyncRead, AsyncReadExt, AsyncWriteExt, FutureExt};
+use neblo_protocol::interface::PublicationId;
+use neblo_protocol::seal::Keys;
 
 use super::record::{LARGE, SMALL};
 use super::testing::{End, duplex, initiate, respond};
 use super::*;
-use crate::protocol::interface::PublicationId;
-use crate::protocol::seal::Keys;
 use crate::swarm::keys::SwarmKeys;
 
 const ID: PublicationId = PublicationId([5; 32]);

@@ -7,16 +7,16 @@ use data_encoding::HEXLOWER;
 use futures::StreamExt;
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::protocol::context::Time;
-use neblo_behaviour::protocol::subgroup::Membership;
 use neblo_behaviour::swarm::{CatalogueState, Purpose};
 use neblo_behaviour::topic::TopicEvent;
+use neblo_protocol::context::Time;
+use neblo_protocol::subgroup::Membership;
 
 use super::network::Network;
 use super::programs::{Expectations, Programs, TOPIC};
 use super::*;
 
-type Protocol = neblo_behaviour::protocol::Node<PeerId>;
+type Protocol = neblo_protocol::Node<PeerId>;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot {

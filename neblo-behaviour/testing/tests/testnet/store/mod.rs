@@ -18,8 +18,8 @@ mod traffic;
 use futures::StreamExt;
 use futures::future::join_all;
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::protocol::messaging::placement;
 use neblo_behaviour::store::{Backend, Builder, ContentHash, Error, MemoryBackend, SignedRecord, SignedRecords, Store};
+use neblo_protocol::messaging::placement;
 
 use self::network::{Network, create_value, holds};
 use super::*;
