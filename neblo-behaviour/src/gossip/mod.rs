@@ -75,7 +75,7 @@ impl Default for Options {
 pub fn join(neblo: &Handle, topic: &str, options: Options) -> Result<(Author, Exit), Failure> {
     let payload = check_name(&format!("gossip/{topic}"))?.as_bytes().to_vec();
     // The key stays after a restart, so that an author also knows her own earlier rows.
-    let secret = *blake3::keyed_hash(&neblo.service_seed, &payload).as_bytes();
+    let secret = neblo.derive_service_secret(&neblo.service_seed, &payload);
     let announcement = Announcement { secret, payload, expiry_day: NO_EXPIRY };
     let author = Author::new(neblo, &announcement, options);
     Ok((author, Exit::new(neblo, announcement, options)?))

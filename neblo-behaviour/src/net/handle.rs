@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use neblo_protocol::interface::{Announcement, Failure};
 
-
 use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners, Pause};
 use crate::swarm::Handle;
 use crate::swarm::handle::{DialPause, NO_EXPIRY, check_name};
@@ -55,15 +54,15 @@ impl Handle {
 
     fn bind_listener(&self, name: &str, options: ListenOptions) -> Result<(Listener, Announcement), Failure> {
         let name = check_name(name)?.as_bytes();
-        let seed = blake3::keyed_hash(&options.seed.unwrap_or(self.service_seed), name);
+        let seed = self.derive_service_secret(&options.seed.unwrap_or(self.service_seed), name);
         let secret = match options.is_unlisted {
-            true => blake3::derive_key("neblo 1 unlisted service key", seed.as_bytes()),
-            false => seed.into(),
+            true => blake3::derive_key("neblo 1 unlisted service key", &seed),
+            false => seed,
         };
         let mut announcement = Announcement { secret, payload: name.to_vec(), expiry_day: NO_EXPIRY };
         let mut address = Address::new(announcement.key(), None);
         if options.is_unlisted {
-            let password = blake3::derive_key("neblo 1 unlisted service password", seed.as_bytes());
+            let password = blake3::derive_key("neblo 1 unlisted service password", &seed);
             address = Address::new(announcement.key(), password.first_chunk().copied());
             announcement.payload = address.tag();
         }

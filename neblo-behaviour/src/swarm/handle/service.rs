@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures::{FutureExt, StreamExt};
-use tokio::sync::Semaphore;
 use neblo_protocol::interface::{Announcement, Failure, Refusal};
+use tokio::sync::Semaphore;
 
 use super::service_link::{check_name, write_link};
 use super::{Handle, Incoming, Offer};
@@ -80,7 +80,7 @@ impl Handle {
         F: AsyncFn(AnonymousStream) -> T,
     {
         let payload = check_name(name)?.as_bytes().to_vec();
-        let secret = *blake3::keyed_hash(&self.service_seed, &payload).as_bytes();
+        let secret = self.derive_service_secret(&self.service_seed, &payload);
         let announcement = Announcement { secret, payload, expiry_day: NO_EXPIRY };
         let link = write_link(&announcement.key(), name);
         let incoming = self.incoming_to(&announcement)?;

@@ -13,7 +13,7 @@ use crate::swarm::offers::Anonymity;
 /// Its callers stay hidden unless it is their first relay. So it tells all members, and they take no first relay from it while half of the
 /// people remain.
 ///
-/// A name has the same address with and without anonymity. **So one open run names the owner of that address for good.**
+/// A name has another address without anonymity. So an open run does not name the owner of the hidden address.
 ///
 /// ```no_run
 /// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), neblo_behaviour::Failure> {
@@ -38,6 +38,12 @@ impl Handle {
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
         self.submit(Request::Notify(Command::AvoidFirstRelays { peers })).await
+    }
+
+    /// Derives the secret of the service with this name. Nobody without `seed` can link an open service to its hidden one.
+    pub(crate) fn derive_service_secret(&self, seed: &[u8; 32], name: &[u8]) -> [u8; 32] {
+        let hidden: [u8; 32] = blake3::keyed_hash(seed, name).into();
+        if self.is_open { blake3::derive_key("neblo 1 open service", &hidden) } else { hidden }
     }
 
     pub(super) fn choose_anonymity(&self, allow_weak: bool) -> Anonymity {

@@ -67,6 +67,23 @@ fn a_listener_in_the_open_needs_no_relays_of_its_own() {
 }
 
 #[test]
+fn an_open_run_does_not_show_the_hidden_address() {
+    run(async |net| {
+        let nodes = net.start_nodes(5).await;
+        let hidden = nodes[1].handle();
+        let open = hidden.clone().without_anonymity();
+        for options in [ListenOptions::default(), ListenOptions::default().unlisted()] {
+            let first = hidden.listen_with("test", options.clone()).await.unwrap();
+            let second = open.listen_with("test", options).await.unwrap();
+            assert_ne!(first.address().key(), second.address().key());
+        }
+        let first = hidden.serve("clock", async |_| ()).await.unwrap();
+        let second = open.serve("clock", async |_| ()).await.unwrap();
+        assert_ne!(first.link(), second.link());
+    });
+}
+
+#[test]
 fn a_dropped_listener_refuses_callers_and_its_connections_still_resume() {
     run(async |net| {
         let nodes = net.start_nodes(8).await;
