@@ -16,7 +16,7 @@ use libp2p::core::transport::{Boxed, DialOpts, ListenerId, Transport, TransportE
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use neblo_behaviour::Clock;
 use neblo_behaviour::internal::address::{ip, is_circuit};
-use neblo_behaviour::internal::address_policy::{Veto, is_named, judge_lookup};
+use neblo_behaviour::internal::address_policy::{Scope, Veto, classify, is_named};
 use parking_lot::Mutex;
 
 use crate::address::{can_listen, find_peer};
@@ -28,6 +28,9 @@ use crate::network_monitor::{NetworkMonitor, find_source};
 /// Head start of a peer's other addresses if the wrong node answers at one. libp2p ends the whole dial at the first answer, and many
 /// homes use the same private addresses.
 const WRONG_PEER_DELAY: Duration = Duration::from_secs(3);
+
+/// Most private hosts that the transport remembers. The oldest makes way.
+const MAX_NEIGHBOURS: usize = 16;
 
 type Connected = (PeerId, StreamMuxerBox);
 type Inner = Boxed<Connected>;
@@ -43,7 +46,16 @@ pub(super) struct GuardedTransport {
     has_announcements: bool,
     monitor: NetworkMonitor,
     resolved_names: ResolvedNames,
+    /// The latest peers in private networks. A name may lead into those networks.
+    neighbours: Arc<Mutex<Vec<Neighbour>>>,
     clock: Clock,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Neighbour {
+    host: IpAddr,
+    /// This node's address towards it. With another one, the machine has moved to another network.
+    source: Option<IpAddr>,
 }
 
 impl GuardedTransport {
@@ -54,6 +66,7 @@ impl GuardedTransport {
             has_announcements: !builder.announce.is_empty(),
             monitor: builder.monitor.clone(),
             resolved_names: builder.resolved_names.clone(),
+            neighbours: Arc::default(),
             clock: builder.clock.clone(),
         }
     }
@@ -65,6 +78,21 @@ impl GuardedTransport {
 
     fn judge_route(&self, host: IpAddr) -> Result<(), Veto> {
         self.monitor.snapshot().judge_route(host, self.find_source(host))
+    }
+
+    fn record_neighbour(&self, address: &Multiaddr) {
+        let Some(host) = ip(address).filter(|_| classify(address) == Some(Scope::Private)) else { return };
+        let neighbour = Neighbour { host, source: self.find_source(host) };
+        let mut neighbours = self.neighbours.lock();
+        neighbours.retain(|earlier| *earlier != neighbour);
+        neighbours.truncate(MAX_NEIGHBOURS - 1);
+        neighbours.insert(0, neighbour);
+    }
+
+    fn list_neighbours(&self) -> Vec<IpAddr> {
+        let mut neighbours = self.neighbours.lock().clone();
+        neighbours.retain(|neighbour| neighbour.source == self.find_source(neighbour.host));
+        neighbours.into_iter().map(|neighbour| neighbour.host).collect()
     }
 
     async fn dial_name(self, named: Multiaddr, opts: DialOpts) -> io::Result<Connected> {
@@ -83,8 +111,8 @@ impl GuardedTransport {
     }
 
     async fn dial_found(self, named: Multiaddr, found: Multiaddr, opts: DialOpts) -> io::Result<Connected> {
-        let source = ip(&found).and_then(|host| self.find_source(host.to_canonical()));
-        judge_lookup(&found, source, self.is_local).map_err(io::Error::other)?;
+        let verdict = self.monitor.snapshot().judge_lookup(&found, &self.list_neighbours(), self.is_local);
+        verdict.map_err(io::Error::other)?;
         let connected = self.clone().dial_ip(found.clone(), opts).await?;
         self.resolved_names.record(named, found);
         Ok(connected)
@@ -98,6 +126,7 @@ impl GuardedTransport {
             TransportError::Other(error) => error,
         })?;
         let (peer, muxer) = dial.await?;
+        self.record_neighbour(&address);
         if !host.is_loopback() && find_peer(&address).is_some_and(|expected| expected != peer) {
             self.clock.sleep(WRONG_PEER_DELAY).await;
         }
@@ -158,7 +187,12 @@ impl Transport for GuardedTransport {
                 cx.waker().wake_by_ref();
                 Poll::Pending
             }
-            event => Poll::Ready(event),
+            event => {
+                if let TransportEvent::Incoming { send_back_addr, .. } = &event {
+                    self.record_neighbour(send_back_addr);
+                }
+                Poll::Ready(event)
+            }
         }
     }
 }

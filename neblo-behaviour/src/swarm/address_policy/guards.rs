@@ -10,7 +10,8 @@ use libp2p_core::Multiaddr;
 use super::facts::Facts;
 use super::network::Network;
 use super::scope::{
-    Scope, classify, classify_ip, is_on_internet, is_shared_space, serves_version, share_prefix, share_subnet,
+    Scope, classify, classify_ip, is_on_internet, is_shared_space, serves_version, share_prefix, share_private_range,
+    share_subnet,
 };
 use crate::swarm::address::{has_later_host, ip, is_circuit};
 
@@ -20,7 +21,7 @@ use crate::swarm::address::{has_later_host, ip, is_circuit};
 pub enum Veto {
     /// Nobody can dial it.
     Undialable,
-    /// It is private, and not in a network of this node.
+    /// It is private, and no peer shares that network with this node.
     Private,
     /// This machine has no route to it over IPv4.
     NoIpv4,
@@ -71,22 +72,6 @@ pub fn judge_stranger(address: &Multiaddr) -> Result<(), Veto> {
     }
 }
 
-/// Judges an address to which a name has led. The node would connect from `source`. `is_local` says that it listens only on loopback.
-///
-/// # Errors
-///
-/// The address is private, and this node is not in such a network.
-pub fn judge_lookup(address: &Multiaddr, source: Option<IpAddr>, is_local: bool) -> Result<(), Veto> {
-    let scope = classify(address).ok_or(Veto::Undialable)?;
-    let own = source.and_then(classify_ip).filter(|own| *own != Scope::Machine || is_local);
-    judge_scope(scope, own)
-}
-
-/// The rule for all that members name: a private address needs a private network, and loopback a node that has nothing else.
-fn judge_scope(scope: Scope, own: Option<Scope>) -> Result<(), Veto> {
-    if scope == Scope::Internet || own.is_some_and(|own| own <= scope) { Ok(()) } else { Err(Veto::Private) }
-}
-
 impl Facts {
     /// Judges an address that a peer has named through the protocol.
     pub(crate) fn judge(&self, address: &Multiaddr, source: Source) -> Result<(), Veto> {
@@ -101,10 +86,11 @@ impl Facts {
         let scope = classify_ip(host).ok_or(Veto::Undialable)?;
         let own: Vec<_> = self.list_direct().iter().filter_map(ip).collect();
         match source {
-            Source::Member if own.is_empty() || self.network.is_at_home(host) => Ok(()),
-            Source::Member => judge_scope(scope, own.iter().filter_map(|own| classify_ip(*own)).min()),
+            Source::Member if scope == Scope::Private => self.network.judge_private(host, &self.neighbours),
+            // Only a node that has nothing but loopback can have members there.
+            Source::Member if own.iter().all(IpAddr::is_loopback) => Ok(()),
             Source::Circuit if own.iter().any(|own| self.network.is_near(*own, host)) => Ok(()),
-            Source::Circuit => Err(Veto::Private),
+            _ => Err(Veto::Private),
         }
     }
 
@@ -117,6 +103,27 @@ impl Facts {
 }
 
 impl Network {
+    /// Judges an address to which a peer's name has led. `is_local` says that this node listens only on loopback.
+    ///
+    /// # Errors
+    ///
+    /// The address is private, and none of the hosts in `neighbours` is in that network.
+    pub fn judge_lookup(&self, address: &Multiaddr, neighbours: &[IpAddr], is_local: bool) -> Result<(), Veto> {
+        let host = ip(address).ok_or(Veto::Undialable)?.to_canonical();
+        match classify(address).ok_or(Veto::Undialable)? {
+            Scope::Internet => Ok(()),
+            Scope::Private => self.judge_private(host, neighbours),
+            Scope::Machine if is_local => Ok(()),
+            Scope::Machine => Err(Veto::Private),
+        }
+    }
+
+    /// Allows a private host only in a mesh VPN, or in a network where a peer has been connected. Elsewhere, it may be a router or a printer.
+    fn judge_private(&self, host: IpAddr, neighbours: &[IpAddr]) -> Result<(), Veto> {
+        let has_neighbour = neighbours.iter().any(|neighbour| share_private_range(neighbour.to_canonical(), host));
+        if has_neighbour || self.is_in_mesh(host) { Ok(()) } else { Err(Veto::Private) }
+    }
+
     /// Whether a peer's host lies in a VPN of this machine. Members relay for each other there, because a firewall may block some.
     pub fn is_in_mesh(&self, host: IpAddr) -> bool {
         let overlays = self.interfaces.iter().filter(|interface| self.is_overlay(interface));

@@ -36,7 +36,7 @@ pub use disclosure::Disclosure;
 pub use evidence::Evidence;
 pub use facts::Facts;
 pub(crate) use guards::Source;
-pub use guards::{Veto, judge_lookup, judge_stranger, translate_for_nat64};
+pub use guards::{Veto, judge_stranger, translate_for_nat64};
 pub use network::{Interface, InterfaceAddress, Mapping, Network, Route};
 pub use obstacle::Obstacle;
 pub(crate) use own::Audience;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::scope::{Scope, classify_ip, is_on_internet, is_shared_space, is_translator, share_prefix, share_subnet};
+use super::scope::{Scope, classify_ip, is_on_internet, is_shared_space, is_translator, share_subnet};
 
 /// Beginnings of the names of VPNs' interfaces. Some of them look like Ethernet to the system.
 const TUNNEL_NAMES: [&str; 9] = ["tun", "utun", "wg", "ipsec", "tailscale", "zt", "zerotier", "nebula", "ham"];
@@ -112,9 +112,6 @@ impl Interface {
         self.addresses.iter().any(|own| own.ip == ip)
     }
 
-    pub(super) fn is_on_link(&self, ip: IpAddr) -> bool {
-        self.addresses.iter().any(|own| share_prefix(own.ip, ip, own.prefix_len))
-    }
 }
 
 impl Network {
@@ -212,12 +209,6 @@ impl Network {
         }
         let has_route = self.routes.iter().any(|route| route.interface == interface.index);
         interface.looks_like_tunnel() || !has_route && interface.addresses.iter().any(|own| is_shared_space(own.ip))
-    }
-
-    /// Whether a peer with this address is in the same home.
-    pub(super) fn is_at_home(&self, peer: IpAddr) -> bool {
-        let mut homes = self.interfaces.iter().filter(|interface| !self.is_overlay(interface));
-        classify_ip(peer) == Some(Scope::Private) && homes.any(|interface| interface.is_on_link(peer))
     }
 
     /// Returns the stable address in the network of a privacy address. Any other address stands for itself.

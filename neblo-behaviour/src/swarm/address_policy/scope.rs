@@ -107,6 +107,20 @@ pub(super) fn share_prefix(one: IpAddr, other: IpAddr, bits: u8) -> bool {
     common >= u32::from(bits)
 }
 
+/// Whether two private addresses lie in the same range, such as 10.0.0.0/8. A site may route between all its subnets there.
+pub(super) fn share_private_range(one: IpAddr, other: IpAddr) -> bool {
+    let bits = match one {
+        IpAddr::V4(one) => match one.octets() {
+            [10, ..] => 8,
+            [100, ..] => 10,
+            [172, ..] => 12,
+            _ => 16,
+        },
+        IpAddr::V6(_) => 48,
+    };
+    share_prefix(one, other, bits)
+}
+
 /// Whether two addresses share a /24 or a /64, as those of most homes do.
 pub(super) fn share_subnet(one: IpAddr, other: IpAddr) -> bool {
     share_prefix(one, other, if one.is_ipv4() { 24 } else { 64 })

@@ -124,7 +124,11 @@ fn whatever_a_node_offers_its_audience_may_use() {
             }
             for (audience, source) in [(Audience::Members, Source::Member), (Audience::Circuit, Source::Circuit)] {
                 let told = facts.tell(audience);
-                assert!(!told.is_empty() && told.iter().all(|own| facts.judge(own, source).is_ok()), "{told:?}");
+                let housemate = Facts {
+                    neighbours: facts.listening.iter().filter_map(crate::swarm::address::ip).collect(),
+                    ..facts.clone()
+                };
+                assert!(!told.is_empty() && told.iter().all(|own| housemate.judge(own, source).is_ok()), "{told:?}");
             }
             assert!(facts.choose_punched().iter().all(|own| judge_stranger(own).is_ok()));
         }
@@ -367,6 +371,8 @@ fn containers_are_no_network() {
     assert_eq!(facts.find_obstacle(), Some(Obstacle::Offline));
     add_interface(&mut facts, "eth0", &[ROUTER]);
     assert_eq!(facts.judge(&parse("10.0.0.1"), Source::Member), Err(Veto::Private));
+    assert_eq!(facts.judge(&parse("172.17.0.2"), Source::Member), Err(Veto::Private));
+    facts.neighbours.push(host("172.17.0.3"));
     assert_eq!(facts.judge(&parse("172.17.0.2"), Source::Member), Ok(()), "a member may run in a container");
 }
 
@@ -430,13 +436,17 @@ fn a_relay_may_have_a_name_of_any_length() {
 }
 
 #[test]
-fn names_lead_to_private_addresses_only_from_private_networks() {
-    let may = |to: &str, source: &str| judge_lookup(&parse(to), Some(host(source)), false).is_ok();
-    assert!(may("192.168.1.1", HOME) && may("10.0.0.1", HOME) && may("fd00::1", "fd00::7"));
-    assert!(!may("10.0.0.1", ROUTER) && !may("fd00::1", STABLE));
+fn names_lead_to_private_addresses_only_where_a_peer_has_been() {
+    let network = make_laptop().network;
+    let may = |to: &str, neighbour: &str| network.judge_lookup(&parse(to), &[host(neighbour)], false).is_ok();
+    assert!(may("192.168.1.1", "192.168.1.8") && may("10.0.0.1", "10.7.0.2") && may("fd00::1", "fd00::7"));
+    assert!(!may("10.0.0.1", "192.168.1.8") && !may("fd00::1", "fd01::7"));
     assert!(!may("127.0.0.1", "127.0.0.1") && !may("::1", "::1") && !may("::ffff:127.0.0.1", HOME));
     assert!(!may("169.254.1.1", HOME) && !may("fe80::1", "fe80::7"));
     assert!(!may("/ip4/203.0.113.7/ip4/127.0.0.1/tcp/1", HOME));
+    assert_eq!(network.judge_lookup(&parse("192.168.1.1"), &[], false), Err(Veto::Private));
+    assert_eq!(network.judge_lookup(&parse(ROUTER), &[], false), Ok(()));
+    assert_eq!(make_meshed("100.101.9.9").network.judge_lookup(&parse(MESH), &[], false), Ok(()));
 }
 
 #[test]

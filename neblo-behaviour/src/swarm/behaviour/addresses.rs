@@ -229,18 +229,22 @@ mod tests {
     }
 
     #[test]
-    fn a_node_dials_private_addresses_only_from_private_networks() {
-        let dials = |own: &[&str]| {
+    fn a_node_dials_private_addresses_only_where_a_peer_has_been() {
+        let dials = |own: &[&str], peer: &str| {
             let mut all = OwnAddresses::default();
             own.iter().for_each(|address| listens(&mut all, address));
+            all.record_peer(&parse(peer));
             let stated =
                 ["/ip4/192.168.1.1/tcp/80", "/ip4/10.0.0.1/tcp/80", "/ip6/fc00::1/tcp/80", "/ip4/127.0.0.1/tcp/80"];
             stated.map(|address| all.may_dial(&parse(address)))
         };
         let loopback = "/ip4/127.0.0.1/tcp/1";
-        assert_eq!(dials(&[loopback, "/ip4/1.2.3.4/tcp/1"]), [false; 4]);
-        assert_eq!(dials(&[loopback, "/ip4/192.168.1.7/tcp/1"]), [true, true, true, false]);
-        assert_eq!(dials(&[loopback]), [true; 4]);
+        let (at_home, far) = ([loopback, "/ip4/192.168.1.7/tcp/1"], "/ip4/5.6.7.8/tcp/1");
+        assert_eq!(dials(&[loopback, "/ip4/1.2.3.4/tcp/1"], far), [false; 4]);
+        assert_eq!(dials(&at_home, far), [false; 4]);
+        assert_eq!(dials(&at_home, "/ip4/192.168.1.8/tcp/1"), [true, false, false, false]);
+        assert_eq!(dials(&at_home, "/ip4/10.7.0.2/tcp/1"), [false, true, false, false]);
+        assert_eq!(dials(&[loopback], loopback), [false, false, false, true]);
         let mut home = OwnAddresses::default();
         listens(&mut home, "/ip4/192.168.1.7/tcp/1");
         assert!(!home.may_dial(&parse("/ip6/::ffff:127.0.0.1/tcp/80")));
