@@ -12,6 +12,7 @@ mod streams;
 
 pub mod config;
 pub mod problem;
+mod randomness;
 mod tasks;
 
 // These paths are for programs. Inside the crate, code imports by the real ones.

@@ -13,11 +13,13 @@ use neblo_platform::{
     file_id::{identify, read_own_time},
     removals::RemovalWatch,
 };
+use rand::RngExt;
 
 use super::integrity::{IDENTITY_FILE, advise_on_identity, open_database};
 use super::persisted::{PersistedState, Remembered};
 use crate::{
     problem::Problem,
+    randomness::Randomness,
     storage::{
         own_files,
         store::{DataDirLock, LockError, Store, StoreError},
@@ -39,6 +41,7 @@ pub struct DataDir {
     persisted: PersistedState,
     store: Store,
     lock: DataDirLock,
+    randomness: Randomness,
 }
 
 impl DataDir {
@@ -53,7 +56,12 @@ impl DataDir {
         own_files::check_files(path)?;
         let store = open_database(path, || Store::open_with_clock(path, clock))?;
         let persisted = PersistedState::open(store.clone())?;
-        Ok(Self { persisted, store, lock })
+        Ok(Self { persisted, store, lock, randomness: Randomness::System })
+    }
+
+    /// Lets its node draw all keys and delays from this source.
+    pub(crate) fn with_randomness(self, randomness: Randomness) -> Self {
+        Self { randomness, ..self }
     }
 
     /// Path of the directory.
@@ -63,6 +71,10 @@ impl DataDir {
 
     pub(crate) fn clock(&self) -> &Clock {
         self.store.clock()
+    }
+
+    pub(super) fn randomness(&self) -> &Randomness {
+        &self.randomness
     }
 
     /// Whether the directory is still there, and no other node uses it.
@@ -111,7 +123,8 @@ impl DataDir {
         match std::fs::read(&path) {
             Ok(bytes) => Keypair::from_protobuf_encoding(&bytes).map_err(|_| failed(&"it is damaged")),
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let key = Keypair::generate_ed25519();
+                let secret: [u8; 32] = self.randomness.rng().random();
+                let key = Keypair::ed25519_from_bytes(secret).map_err(|error| failed(&error))?;
                 let bytes = key.to_protobuf_encoding().map_err(|error| failed(&error))?;
                 replace_file(&path, &bytes).map_err(|error| own_files::explain(self.path(), &path, &error))?;
                 self.detect_copy();
@@ -273,6 +286,14 @@ mod tests {
         std::fs::remove_file(second.join(IDENTITY_FILE)).unwrap();
         data.identity().unwrap();
         assert!(!data.detect_copy());
+    }
+
+    #[test]
+    fn a_real_node_draws_from_the_system() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [one, other] = dirs.each_ref().map(|dir| DataDir::open(dir.path()).unwrap());
+        assert!(matches!(one.randomness(), Randomness::System));
+        assert_ne!(one.identity().unwrap().public(), other.identity().unwrap().public());
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::{
     config::{CONFIG_FILE, Config, Overrides, settings},
     formats::network::{NetworkSecret, Policy, check_title, shorten_title},
     problem::{Code, NextStep, NodeProblem, Problem},
+    randomness::Randomness,
 };
 
 /// Database setting that names the network of an invitation, until a member has let this node in.
@@ -123,15 +124,18 @@ pub(crate) fn was_used(data_dir: &Path, name: &str) -> Result<bool, Problem> {
 }
 
 /// Founds a circle in a data directory whose node is off.
-pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProblem> {
+pub(crate) fn found_circle(data_dir: &Path, title: &str, randomness: &Randomness) -> Result<(), NodeProblem> {
     check_title(title)?;
     let config = Config { network: shorten_title(title), ..Config::load(data_dir, Overrides::default())? };
-    let data = DataDir::open(data_dir)?;
+    let data = DataDir::open(data_dir)?.with_randomness(randomness.clone());
     check_settings(data_dir, data.store(), &config)?;
     if config.secret.is_some() || !data.remembered().known.is_empty() {
         return Err(Error::OtherNetwork.into());
     }
-    drop(open_host(Arc::new(data), &config)?.found_as(config.describe_network(), title)?);
+    let builder = open_host(Arc::new(data), &config)?;
+    #[cfg(test)]
+    let builder = randomness.seed_host(builder);
+    drop(builder.found_as(config.describe_network(), title)?);
     Ok(())
 }
 
@@ -140,8 +144,9 @@ pub(crate) fn prepare_to_accept(
     data_dir: &Path,
     network: &str,
     pasted_secret: Option<NetworkSecret>,
+    randomness: &Randomness,
 ) -> Result<Builder, NodeProblem> {
-    let data = Arc::new(DataDir::open(data_dir)?);
+    let data = Arc::new(DataDir::open(data_dir)?.with_randomness(randomness.clone()));
     let mut config = Config::load(data_dir, Overrides::default())?;
     if pasted_secret.is_none() {
         check_settings(data_dir, data.store(), &config)?;

@@ -152,6 +152,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.tasks.iter().for_each(AbortHandle::abort);
+        self.service.cancel_work();
         self.net.host().kill();
     }
 }

@@ -10,6 +10,7 @@ use crate::{
     config::{Config, Overrides},
     frontend::api,
     node::{DataDir, Node, membership::found_circle},
+    randomness::Randomness,
     tasks,
 };
 
@@ -28,7 +29,7 @@ pub(super) async fn start_node_with(net: &Testnet, dir: &Path, config: Config) -
 /// The same for the founder of a circle.
 pub(super) async fn start_founder(net: &Testnet, dir: &Path) -> Node {
     let data_dir = dir.join("data");
-    found_circle(&data_dir, "club").unwrap();
+    found_circle(&data_dir, "club", &Randomness::from_machine(&net.add_machine())).unwrap();
     start_node_with(net, dir, Config::load(&data_dir, Overrides::default()).unwrap()).await
 }
 
@@ -36,6 +37,7 @@ pub(super) async fn start_founder(net: &Testnet, dir: &Path) -> Node {
 async fn start_whole_node(net: &Testnet, dir: &Path, config: Config) -> Node {
     let machine = net.add_machine();
     let data = DataDir::open_with_clock(&dir.join("data"), machine.clock().clone()).unwrap();
+    let data = data.with_randomness(Randomness::from_machine(&machine));
     let settings = Config { listen: vec![machine.address()], ..config };
     Node::start_attached(data, settings, |host| machine.attach(host)).await.unwrap()
 }

@@ -97,7 +97,7 @@ impl Machine {
 
     /// Creates NEBLO's behaviour for one start, with this machine's key, clock and seed.
     pub fn create_behaviour(&self) -> Behaviour {
-        let binding = self.binding.clone().with_clock(self.clock.clone()).with_insecure_seed(self.next_seed());
+        let binding = self.binding.clone().with_clock(self.clock.clone()).with_insecure_seed(self.draw_seed());
         Behaviour::with_swarm_config(&self.identity, self.config.clone(), binding)
     }
 
@@ -123,7 +123,7 @@ impl Machine {
             .with_transport(transport, self.swarm_config())
             .with_listen([self.endpoint.address()])
             .with_clock(self.clock.clone())
-            .with_insecure_seed(self.next_seed())
+            .with_insecure_seed(self.draw_seed())
     }
 
     /// Creates a transport for a swarm with this peer id. It listens only on this machine's [`address`](Self::address).
@@ -138,7 +138,8 @@ impl Machine {
             .with_substream_upgrade_protocol_override(Version::V1Lazy)
     }
 
-    fn next_seed(&self) -> u64 {
+    /// Returns a new seed for the random choices of your own program on this machine. The seed of the run decides it.
+    pub fn draw_seed(&self) -> u64 {
         self.rng.borrow_mut().random()
     }
 }

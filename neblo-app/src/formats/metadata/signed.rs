@@ -4,6 +4,7 @@
 //! the signature.
 
 use libp2p::identity::ed25519::PublicKey;
+use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -39,8 +40,8 @@ impl std::fmt::Debug for Signer {
 }
 
 impl Signer {
-    pub(crate) fn random() -> Self {
-        Self { secret: rand::random(), number: 0 }
+    pub(crate) fn random(rng: &mut impl Rng) -> Self {
+        Self { secret: rng.random(), number: 0 }
     }
 
     pub(crate) fn key(&self) -> FollowKey {
@@ -117,12 +118,12 @@ mod tests {
 
     #[test]
     fn only_the_key_of_the_link_signs_a_version() {
-        let mut signer = Signer::random();
+        let mut signer = Signer::random(&mut rand::rng());
         let (signed, version) = sign(&mut signer, "album", 20_000);
         assert!(signed.tags.keys().all(|key| is_version_tag(key)));
         let tag = tag_of(SIGNED, &signer.key()).0;
         let with_proof = |proof: String| Metadata { tags: [(tag.clone(), proof)].into(), ..signed.clone() };
-        let mut stranger = Signer::random();
+        let mut stranger = Signer::random(&mut rand::rng());
         let foreign = sign(&mut stranger, "album", 20_000).0.tags.remove(&tag_of(SIGNED, &stranger.key()).0).unwrap();
         for forged in [
             Metadata { root: [2; 32], ..signed.clone() },
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn an_older_version_never_follows_a_newer_one() {
-        let mut signer = Signer::random();
+        let mut signer = Signer::random(&mut rand::rng());
         let (_, first) = sign(&mut signer, "album", 20_000);
         let mut backup = signer.clone();
         sign(&mut signer, "album", 20_000);

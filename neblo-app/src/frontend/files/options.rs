@@ -20,6 +20,7 @@ use crate::{
         membership::{found_circle, prepare_to_accept},
     },
     problem::Problem,
+    randomness::Randomness,
 };
 
 /// Default deadline, the same as for a [`Handle`](neblo_behaviour::Handle).
@@ -49,6 +50,7 @@ pub struct Options {
     listen: Vec<String>,
     allow_weak: bool,
     deadline: Duration,
+    randomness: Randomness,
 }
 
 impl Options {
@@ -62,6 +64,7 @@ impl Options {
             listen: Vec::new(),
             allow_weak: false,
             deadline: DEADLINE,
+            randomness: Randomness::System,
         }
     }
 
@@ -103,6 +106,12 @@ impl Options {
         self
     }
 
+    /// Lets the node's keys and delays follow from the seed of the test kit.
+    #[cfg(test)]
+    pub(super) fn with_seed_of(self, machine: &neblo_testing::Machine) -> Self {
+        Self { randomness: Randomness::from_machine(machine), ..self }
+    }
+
     /// Starts the node, as [`Files::found`] does. The name of the network is the circle's title.
     ///
     /// # Errors
@@ -117,7 +126,7 @@ impl Options {
         let network = shorten_title(&self.network);
         let before = Config::load(&self.data, Overrides::default())?;
         if before.network != network || before.secret.is_none() {
-            found_circle(&self.data, &self.network).map_err(hints::word)?;
+            found_circle(&self.data, &self.network, &self.randomness).map_err(hints::word)?;
         }
         Ok(Self { network, code: None, ..self })
     }
@@ -141,7 +150,7 @@ impl Options {
         let data = std::path::absolute(&self.data)
             .map_err(|error| Problem::usage(format!("{}: {error}", self.data.display())))?;
         if let Some(code) = &self.code {
-            let accepted = prepare_to_accept(&data, &code.network.name, code.network.secret)
+            let accepted = prepare_to_accept(&data, &code.network.name, code.network.secret, &self.randomness)
                 .and_then(|builder| Ok(builder.accept(code)?));
             drop(accepted.map_err(hints::word)?);
         }
@@ -152,7 +161,7 @@ impl Options {
             ..Overrides::default()
         };
         let config = Config::load(&data, over)?;
-        let data = DataDir::open_with_clock(&data, clock)?;
+        let data = DataDir::open_with_clock(&data, clock)?.with_randomness(self.randomness);
         let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());

@@ -32,7 +32,7 @@ fn options(dir: &Path, number: usize) -> Options {
 }
 
 async fn join(machine: &Machine, options: Options) -> Files {
-    options.join_attached(machine.clock().clone(), |host| machine.attach(host)).await.unwrap()
+    options.with_seed_of(machine).join_attached(machine.clock().clone(), |host| machine.attach(host)).await.unwrap()
 }
 
 /// Starts a network in which few nodes are enough.
@@ -54,7 +54,10 @@ async fn start_member(net: &Testnet, machine: &Machine, data: &Path, code: Optio
         fs::write(data.join("neblo.toml"), "join_cost = 0\n").unwrap();
     }
     net.wait_until(async || DataDir::open(data).is_ok()).await;
-    let options = code.map_or_else(|| Options::new(data, "club").save_circle(), |code| Options::from_code(data, code));
+    let options = code.map_or_else(
+        || Options::new(data, "club").with_seed_of(machine).save_circle(),
+        |code| Options::from_code(data, code),
+    );
     join(machine, options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"])).await
 }
 
@@ -110,7 +113,9 @@ fn programs_found_join_and_resume_a_circle() {
         fs::create_dir(&ann).unwrap();
         fs::write(ann.join("neblo.toml"), "join_cost = 0\n[paths]\nallow_weak = true\n").unwrap();
         let machine = net.add_machine();
-        let found = async |title| join(&machine, local(Options::new(&ann, title)).save_circle().unwrap()).await;
+        let found = async |title| {
+            join(&machine, local(Options::new(&ann, title)).with_seed_of(&machine).save_circle().unwrap()).await
+        };
         let code = async {
             let first = found("Familie Müller").await;
             let code = first.invite().await.unwrap();

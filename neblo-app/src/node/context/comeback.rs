@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::{State, protocol::client::AnonymitySet};
+use rand::RngExt;
 
 use super::{Context, session::Session};
 use crate::{formats::units::describe_moment, storage::store::Store};
@@ -71,7 +72,7 @@ impl Context {
         }
         // This delay protects anonymity.
         let longest = Duration::from_secs(self.config().paths.return_within);
-        self.clock().sleep(rand::random_range(Duration::ZERO..=longest)).await;
+        self.clock().sleep(self.rng().random_range(Duration::ZERO..=longest)).await;
     }
 
     /// Explains that wait while it lasts, if the user has made it longer than joining takes.
@@ -169,7 +170,8 @@ impl Context {
                 Attendance::Removed
             } else if was_with_others {
                 let was_here_lately = last_day.is_none_or(|day| self.today() < day.saturating_add(ROWS_OUTLAST_DAYS));
-                let mut session = session.unwrap_or_else(|| Session::begin(rand::random(), looked_at, was_here_lately));
+                let mut session =
+                    session.unwrap_or_else(|| Session::begin(self.rng().random(), looked_at, was_here_lately));
                 session.update_members(snapshot.members.iter().map(|member| member.to_bytes()).collect(), looked_at);
                 Attendance::Here(session)
             } else if alone_for >= ROWS_LOST_AFTER {

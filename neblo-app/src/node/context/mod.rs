@@ -35,6 +35,7 @@ use neblo_behaviour::{
     swarm::{Handle, Watcher},
 };
 use parking_lot::Mutex;
+use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -98,6 +99,12 @@ impl Context {
             data,
             config,
         })
+    }
+
+    /// Returns a generator for keys, delays and random choices.
+    #[cfg_attr(test, track_caller)]
+    pub(super) fn rng(&self) -> StdRng {
+        self.data.randomness().rng()
     }
 
     pub(super) fn store(&self) -> &Store {

@@ -72,7 +72,7 @@ impl Context {
             }
         }
         let (rows, mut sent) = (self.sample_undelivered_revocations(MAX_REQUESTS / 2), BTreeMap::new());
-        for (member, addresses) in members.into_iter().sample(&mut rand::rng(), MAX_RECIPIENTS) {
+        for (member, addresses) in members.into_iter().sample(&mut self.rng(), MAX_RECIPIENTS) {
             for (id, row) in &rows {
                 let send =
                     |it: &mut Behaviour| it.send_request_with_addresses(&member, row.encode(), addresses.clone());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::swarm::{Announcement, Offer, OfferState, Watcher};
-use rand::seq::IteratorRandom;
+use rand::{RngExt, seq::IteratorRandom};
 use tokio::sync::watch;
 
 use super::{Context, Keepers, comeback::Attendance};
@@ -158,7 +158,7 @@ impl Context {
     pub(super) fn sample_undelivered_revocations(&self, count: usize) -> Vec<(RowId, RevocationRow)> {
         let revocations = self.revocations.lock();
         let whole = revocations.undelivered.iter().filter(|(_, row)| row.is_for_whole_version());
-        whole.sample(&mut rand::rng(), count).into_iter().map(|(id, row)| (*id, row.clone())).collect()
+        whole.sample(&mut self.rng(), count).into_iter().map(|(id, row)| (*id, row.clone())).collect()
     }
 
     /// Notes that a member has the revocation of a whole version. That makes those of single files needless.
@@ -204,7 +204,8 @@ impl Context {
             }
             let has_own = !self.revocations.lock().queued.is_empty();
             // The random delay protects anonymity.
-            clock.sleep(if has_own { GATHER_FOR } else { rand::random_range(Duration::ZERO..MOST_PAUSE) }).await;
+            let pause = if has_own { GATHER_FOR } else { self.rng().random_range(Duration::ZERO..MOST_PAUSE) };
+            clock.sleep(pause).await;
         }
     }
 
@@ -250,7 +251,7 @@ impl Context {
                 queued.pop_first().or_else(|| unlisted.next().filter(|_| offers.len() < MAX_ANNOUNCED / 2))
         {
             let expiry_day = choose_last_day(self.today());
-            let announcement = Announcement { secret: rand::random(), payload: row.encode(), expiry_day };
+            let announcement = Announcement { secret: self.rng().random(), payload: row.encode(), expiry_day };
             // All members pass revocations on, so one says nothing about this node.
             let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), None);
             offers.entry(id).or_insert_with(offer);

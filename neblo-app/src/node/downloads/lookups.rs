@@ -6,6 +6,7 @@ use futures::StreamExt;
 use memchr::memmem;
 use neblo_behaviour::protocol::interface::{Hit, in_turn};
 use neblo_behaviour::swarm::{Finder, LookupEvent};
+use rand::Rng;
 
 use super::request::DownloadRequest;
 use crate::{
@@ -42,9 +43,9 @@ pub(super) struct Found {
 
 impl Found {
     /// Reads the last lookup of a finder for `root`.
-    pub(super) fn read(finder: &Finder, root: &Root) -> Self {
+    pub(super) fn read(finder: &Finder, root: &Root, rng: &mut impl Rng) -> Self {
         let found = finder.found();
-        let hits = in_turn(&mut rand::rng(), found.hits.clone(), |hit| hit.subgroup);
+        let hits = in_turn(rng, found.hits.clone(), |hit| hit.subgroup);
         Self {
             publishers: hits
                 .into_iter()
@@ -139,6 +140,6 @@ impl Downloads {
         finder.set_weak_anonymity(allow_weak);
         finder.look_up(WINDOW).await.map_err(explain_lookup)?;
         finder.collect().await;
-        Ok(Found::read(&finder, &root))
+        Ok(Found::read(&finder, &root, &mut self.node.rng()))
     }
 }

@@ -142,7 +142,7 @@ impl Publishers {
         let asked = self.finder.look_up(window).await.map_err(explain_lookup);
         self.finder.connect_ahead(early);
         self.finder.collect().await;
-        let found = Found::read(&self.finder, &self.root);
+        let found = Found::read(&self.finder, &self.root, &mut self.downloads.node.rng());
         let count = found.publishers.len();
         self.was_found |= count > 0;
         let may_return = self.steering.expects_publisher();

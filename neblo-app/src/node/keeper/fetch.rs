@@ -233,7 +233,7 @@ impl CopyJob {
     }
 
     async fn fetch_sample(&mut self, root: Root, len: u64) -> Result<Arc<Sample>, CopyError> {
-        let sample = Arc::new(Sample::random(root, len));
+        let sample = Arc::new(Sample::random(root, len, &mut self.keeper.node.rng()));
         self.fetcher.fetch(sample.clone(), &self.cancel, &mut |_| {}).await?;
         Ok(sample)
     }

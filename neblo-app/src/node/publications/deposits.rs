@@ -52,7 +52,7 @@ impl Publications {
         }
         for _ in 0..KEEPER_LOOKS {
             let mut keepers = self.node.list_holding_keepers().await;
-            keepers.shuffle(&mut rand::rng());
+            keepers.shuffle(&mut self.node.rng());
             let is_new =
                 |keeper: &PeerId| lessor.is_none_or(|lessor| !lessor.deposited_at.contains(&keeper.to_base58()));
             let rank = |keeper: &PeerId| (Some(*keeper) == first_relay, is_new(keeper));

@@ -11,6 +11,7 @@ use neblo_behaviour::{
     swarm::{Announcement, Offer, OfferState, PublicationId},
 };
 use parking_lot::Mutex;
+use rand::RngExt;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
@@ -127,7 +128,7 @@ impl Executor {
 
     /// Begins the record of a new version, and announces it if the ledger says so. Dropping the result withdraws it.
     pub(super) fn begin(&self, version: &Version, files: &[Entry]) -> Result<Slot, Failure> {
-        let mut slot = create_slot(version.clone());
+        let mut slot = self.create_slot(version.clone());
         for action in self.decide(&mut slot.record, Event::Published) {
             if let Action::Announce(publication, lessor) = action {
                 slot.offers.push(self.announce(&publication, files, lessor.as_deref())?);
@@ -152,7 +153,7 @@ impl Executor {
             is_among_few: node.is_among_few(),
             leases: &node.catalogue.leases.read(),
         };
-        ledger::apply(record, event, &at, &mut rand::rng())
+        ledger::apply(record, event, &at, &mut node.rng())
     }
 
     fn announce(
@@ -179,10 +180,11 @@ impl Executor {
     pub(super) async fn withdraw_listed(&self, row: Announcement, allow_weak: bool) -> bool {
         self.offer(row, allow_weak).wait_until_held(std::time::Duration::ZERO).await.is_ok()
     }
-}
 
-fn create_slot(version: Version) -> Slot {
-    Slot { record: Record::new(version, rand::random()), offers: Vec::new(), stream_end: watch::Sender::default() }
+    fn create_slot(&self, version: Version) -> Slot {
+        let record = Record::new(version, self.node.rng().random());
+        Slot { record, offers: Vec::new(), stream_end: watch::Sender::default() }
+    }
 }
 
 /// The right to change records.
@@ -200,7 +202,7 @@ impl Turn<'_> {
         if version.is_unreadable && self.0.inspect(row, |slot| slot.record.version.is_unreadable) != Some(true) {
             tracing::warn!(target: "neblo", "a publication is held back, because its saved choices cannot be read");
         }
-        self.0.table.lock().slots.entry(row).or_insert_with(|| create_slot(version.clone()));
+        self.0.table.lock().slots.entry(row).or_insert_with(|| self.0.create_slot(version.clone()));
         let _is_saved_later = self.carry_out(row, Event::Read(Box::new(version)));
         Ok(self.0.inspect(row, |slot| slot.record.clone()))
     }

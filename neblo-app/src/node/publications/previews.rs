@@ -9,6 +9,8 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
+use rand::RngExt;
+
 use super::ledger::{Choices, Ending, Event, Lessor, Situation, Version};
 use neblo_durable::sync;
 
@@ -249,7 +251,7 @@ impl Publications {
             path,
             copy: None,
             fingerprint: hashed.fingerprint,
-            secret_key: rand::random(),
+            secret_key: self.node.rng().random(),
             expiry_day: Situation::choose_last_day(self.node.today()),
             created: 0,
             state: PublicationState::Published,
@@ -262,7 +264,8 @@ impl Publications {
             };
             let choices =
                 Choices { no_dates: true, declined: true, is_later: folder.choices.is_later, ..Choices::default() };
-            let lease = folder.lessor.map(|it| Lessor::issue(Some(&it), self.node.today(), &mut rand::rng()).encode());
+            let lease =
+                folder.lessor.map(|it| Lessor::issue(Some(&it), self.node.today(), &mut self.node.rng()).encode());
             let details = Details { choices: Some(choices.encode()), lease, ..Details::default() };
             let row = store.put_with_details(&publication, &[], &details)?;
             turn.read(row)?;

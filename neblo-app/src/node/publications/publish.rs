@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::Stream;
+use rand::RngExt;
 use tokio::sync::{RwLockReadGuard, mpsc};
 
 use super::{
@@ -384,7 +385,7 @@ impl Publications {
             digest,
             note,
             inode: Some(source.file.inode),
-            ..earlier.begin_choices(options, &metadata, warned)
+            ..earlier.begin_choices(options, &metadata, warned, &mut self.node.rng())
         };
         if let Some((keeps_time, refused)) = cleaned {
             choices = Choices { is_cleaned: true, keeps_time, refused, ..choices };
@@ -394,7 +395,7 @@ impl Publications {
         self.check_same_content(&metadata.root, options)?;
         choices
             .add_tags(&mut metadata, if choices.is_later { self.node.find_window_start() } else { self.node.now() })?;
-        let lessor = earlier.issue_lease(options, &metadata, self.node.today());
+        let lessor = earlier.issue_lease(options, &metadata, self.node.today(), &mut self.node.rng());
         let original = options.clean.then(|| path.clone());
         let place = DriveLocation::of_source(original.as_ref().unwrap_or(&read_from)).ok();
         let names = match metadata.kind {
@@ -408,7 +409,7 @@ impl Publications {
             path: read_from,
             copy: None,
             fingerprint,
-            secret_key: rand::random(),
+            secret_key: self.node.rng().random(),
             expiry_day: Situation::choose_last_day(self.node.today()),
             created: 0,
             state: PublicationState::Published,

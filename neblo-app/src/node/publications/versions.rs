@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use rand::Rng;
+
 use super::ledger::{Choices, Later, Lessor, UNREADABLE, Version};
 use crate::{
     formats::{
@@ -160,7 +162,13 @@ impl Versions {
     }
 
     /// Begins the choices of a new version. It is followed if the last one was. `warned` are the traces that its user has been warned of.
-    pub(super) fn begin_choices(&self, options: &PublishRequest, metadata: &Metadata, warned: Sorts) -> Choices {
+    pub(super) fn begin_choices(
+        &self,
+        options: &PublishRequest,
+        metadata: &Metadata,
+        warned: Sorts,
+        rng: &mut impl Rng,
+    ) -> Choices {
         let mut earlier = Vec::new();
         for before in self.iter().rev() {
             // The root of an unlisted version would let everybody fetch it.
@@ -189,16 +197,22 @@ impl Versions {
             secrets: options.secrets,
             withheld: withheld.without(warned),
             earlier,
-            signer: signer.or_else(|| follow.then(Signer::random)),
+            signer: signer.or_else(|| follow.then(|| Signer::random(rng))),
             ..Choices::default()
         }
     }
 
     /// Issues the lease of a new version, unless its user has forbidden copies or was never asked.
-    pub(super) fn issue_lease(&self, options: &PublishRequest, metadata: &Metadata, today: u32) -> Option<Lessor> {
+    pub(super) fn issue_lease(
+        &self,
+        options: &PublishRequest,
+        metadata: &Metadata,
+        today: u32,
+        rng: &mut impl Rng,
+    ) -> Option<Lessor> {
         let earlier = self.named(&metadata.name).rev().find_map(|it| it.lessor.as_ref());
         let is_allowed = !options.no_copies && !metadata.is_unlisted() && (!options.again || earlier.is_some());
-        let mut lessor = is_allowed.then(|| Lessor::issue(earlier, today, &mut rand::rng()))?;
+        let mut lessor = is_allowed.then(|| Lessor::issue(earlier, today, rng))?;
         lessor.later = options.is_later().then_some(Later { allow_weak: options.allow_weak, batch: None });
         Some(lessor)
     }

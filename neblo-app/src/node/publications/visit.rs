@@ -35,10 +35,11 @@ impl Publications {
         hit: Hit,
     ) -> Result<u32, VisitError> {
         let changes = self.node.catalogue.leases.read().find_changes(id).cloned().unwrap_or_default();
+        let mut rng = self.node.rng();
         let read = move |store: &Store| {
             let files = store.entries(row)?.into_iter();
             let files = files.filter(|file| file.fingerprint.len > 0 && !changes.is_withdrawn(&file.root));
-            Ok(files.choose(&mut rand::rng()).map(|file| (file.root, file.fingerprint.len)))
+            Ok(files.choose(&mut rng).map(|file| (file.root, file.fingerprint.len)))
         };
         let file = self.node.store().run(read).await.map_err(|_| VisitError::Unreachable)?;
         let version = self.executor.inspect(row, |slot| slot.record.version.clone());
@@ -61,7 +62,8 @@ impl Publications {
         let download = RateLimiter::with_clock(None, self.node.clock().clone());
         let options = FetchOptions { no_progress: SAMPLE_WITHIN, download, ..FetchOptions::default() };
         let mut fetcher = Fetcher::new(OneStream(Some(stream)), options);
-        match fetcher.fetch(Arc::new(Sample::random(root, len)), &self.node.stopping, &mut |_| {}).await {
+        let sample = Arc::new(Sample::random(root, len, &mut self.node.rng()));
+        match fetcher.fetch(sample, &self.node.stopping, &mut |_| {}).await {
             Ok(()) => {
                 tasks::spawn(fetcher.finish());
                 Ok(lease.last_day)

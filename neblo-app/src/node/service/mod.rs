@@ -141,6 +141,11 @@ impl Service {
         self.node.save_catalogue().await;
     }
 
+    /// Ends downloads and tunnels without waiting for them. They would otherwise keep the data directory locked.
+    pub(super) fn cancel_work(&self) {
+        self.node.stopping.cancel();
+    }
+
     #[cfg(test)]
     pub(crate) fn disks(&self) -> &crate::storage::disks::Disks {
         &self.node.disks

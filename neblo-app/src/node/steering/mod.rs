@@ -131,7 +131,7 @@ impl Steering {
             listed.map(|row| (Row { key: row.hit.key, holder: row.holder }, row.hit.clone())).collect();
         drop(leases);
         rows.retain(|(row, _)| row.holder.is_none_or(|holder| holder.keeper != me && present.contains(&holder.keeper)));
-        rows.shuffle(&mut rand::rng());
+        rows.shuffle(&mut node.rng());
         self.choice().choose_rows(rows)
     }
 

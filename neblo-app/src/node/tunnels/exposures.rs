@@ -8,6 +8,7 @@ use neblo_behaviour::net::{self, Address, Listener};
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::{Offer, OfferState};
 use parking_lot::{Mutex, MutexGuard};
+use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -51,8 +52,8 @@ struct Exposure {
 }
 
 impl Exposure {
-    fn new(to: &Endpoint, allow_weak: bool, pause: Option<Pause>) -> Self {
-        Self { to: to.to_string(), secret: rand::random(), password: rand::random(), allow_weak, pause }
+    fn new(to: &Endpoint, allow_weak: bool, pause: Option<Pause>, rng: &mut impl Rng) -> Self {
+        Self { to: to.to_string(), secret: rng.random(), password: rng.random(), allow_weak, pause }
     }
 
     /// Takes the choices of a later command. Asking for a pause takes back an earlier consent.
@@ -170,7 +171,8 @@ impl Tunnels {
         }
         let key = to.to_string();
         self.node.check_nodes("expose a service", request.allow_weak).await?;
-        let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak, request.pause))?;
+        let exposure = Exposure::new(&to, request.allow_weak, request.pause, &mut self.node.rng());
+        let is_new = self.start_exposing(exposure)?;
         // Stops exposing the address if this fails, or if the caller goes away.
         let guard = ExposeGuard { tunnels: self, key: &key, keep: !is_new };
         let (offer, stop) = self.offer_exposure(&key).ok_or_else(not_exposed)?;
@@ -347,7 +349,7 @@ mod tests {
         let paths = Paths { return_within: 86_400, ..Paths::default() };
         let node = node_with(dir.path(), Config { paths, ..Config::default() }).await;
         let tunnels = &node.service.tunnels;
-        let exposure = Exposure::new(&Endpoint::Localhost(8080), true, None);
+        let exposure = Exposure::new(&Endpoint::Localhost(8080), true, None, &mut rand::rng());
         let is_announced = async || tunnels.node.protocol_status().await.unwrap().publications == 1;
         let saved = serde_json::to_string(&[exposure]).unwrap();
         tunnels.node.store().set_setting(SETTING, &saved).unwrap();

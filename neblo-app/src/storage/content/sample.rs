@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use rand::{Rng, RngExt};
 
 use super::{Attributes, GROUP, PartError, Root, Sink, slice};
 
@@ -18,8 +19,8 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    pub(crate) fn random(root: Root, len: u64) -> Self {
-        let start = rand::random_range(0..len.div_ceil(GROUP).max(1)).saturating_mul(GROUP);
+    pub(crate) fn random(root: Root, len: u64, rng: &mut impl Rng) -> Self {
+        let start = rng.random_range(0..len.div_ceil(GROUP).max(1)).saturating_mul(GROUP);
         let range = start..start.saturating_add(GROUP).min(len);
         Self { root, len, range, has_arrived: AtomicBool::new(len == 0), attributes: Mutex::default() }
     }
@@ -74,7 +75,7 @@ mod tests {
     #[test]
     fn a_sample_is_missing_until_its_group_matches_the_root() {
         let content = MemoryContent::new(vec![7; 49_152]);
-        let sample = Sample::random(content.root(), 49_152);
+        let sample = Sample::random(content.root(), 49_152, &mut rand::rng());
         assert_eq!((sample.root(), sample.len(), sample.present()), (content.root(), 49_152, 0));
         let range = sample.missing().remove(0);
         assert_eq!(range.end - range.start, GROUP);
@@ -84,12 +85,12 @@ mod tests {
             assert_eq!(sample.write_slice(range.clone(), &slice).is_ok(), is_honest);
             assert_eq!(sample.missing().is_empty(), is_honest);
         }
-        assert!(Sample::random(empty_root(), 0).missing().is_empty());
+        assert!(Sample::random(empty_root(), 0, &mut rand::rng()).missing().is_empty());
     }
 
     #[test]
     fn a_sample_asks_for_attributes_until_it_has_them() {
-        let sample = Sample::random([7; 32], 9);
+        let sample = Sample::random([7; 32], 9, &mut rand::rng());
         assert!(sample.wants_attributes());
         sample.describe(vec![Attributes(true, Some(5))]);
         assert!(!sample.wants_attributes());

@@ -24,6 +24,7 @@ use crate::{
     },
     node::membership::found_circle,
     problem::{Code, Problem, quote},
+    randomness::Randomness,
 };
 
 const NETWORK: &str = "demo";
@@ -83,7 +84,7 @@ async fn start(folder: &Path, count: usize, transport: Transport, nodes: &mut No
         std::fs::write(data_dir.join(CONFIG_FILE), settings)
             .map_err(|error| Problem::failed(format!("cannot write to {}: {error}", data_dir.display())))?;
         match members.first() {
-            None => found_circle(&data_dir, NETWORK)?,
+            None => found_circle(&data_dir, NETWORK, &Randomness::System)?,
             Some(founder) => {
                 let invitation: Invitation = Client::new(&founder.data_dir).get("/v1/invitation").await?;
                 accept(&data_dir, &Pasted::parse(&invitation.code)?, false, Output::discard())?;

@@ -40,11 +40,11 @@ impl<'a> Circle<'a> {
             let limits = lines.find(|(node, _)| *node == number).map_or("", |(_, line)| line);
             fs::create_dir(&data).unwrap();
             fs::write(data.join("neblo.toml"), format!("join_cost = 0\n[limits]\n{limits}\n")).unwrap();
+            circle.machines.push(net.add_machine());
             let options = match circle.nodes.first() {
                 Some(founder) => Options::from_code(&data, &founder.invite().await.unwrap()),
-                None => Options::new(&data, "crowd").save_circle(),
+                None => Options::new(&data, "crowd").with_seed_of(&circle.machines[number]).save_circle(),
             };
-            circle.machines.push(net.add_machine());
             let options = options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
             circle.nodes.push(join(&circle.machines[number], options).await);
             net.advance(Duration::from_secs(2)).await;

@@ -130,7 +130,7 @@ fn nobody_learns_an_unlisted_root_by_copying_its_row() {
 fn a_followed_link_never_leads_back_to_an_older_version() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
-        let mut signer = Signer::random();
+        let mut signer = Signer::random(&mut rand::rng());
         let [first, second, third] = [1, 2, 3].map(|number| {
             let mut version = Metadata::file("note".into(), [number; 32], 4);
             signer.sign(&mut version, 0).unwrap();

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join;
 use neblo_behaviour::protocol::backoff::Backoff;
+use rand::RngExt;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -148,7 +149,7 @@ impl Downloads {
             }
             // The random pauses protect anonymity. Leaders must not recognise this node by its rhythm.
             let [shortest, longest] =
-                [PAUSE.first, PAUSE.after(course.looks)].map(|pause| rand::random_range(pause / 2..=pause));
+                [PAUSE.first, PAUSE.after(course.looks)].map(|pause| self.node.rng().random_range(pause / 2..=pause));
             let pause = async {
                 let clock = self.node.clock();
                 let news = join(clock.sleep(shortest), self.node.catalogue.wait_for_news(&mut changes, longest));

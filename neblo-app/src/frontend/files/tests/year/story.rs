@@ -138,7 +138,7 @@ impl Year<'_> {
         }
         self.machines[node].set_clock_offset(self.skipped as i64 + clock_error);
         let options = if node == WATCHER {
-            Options::new(&data, "year").save_circle()
+            Options::new(&data, "year").with_seed_of(&self.machines[node]).save_circle()
         } else {
             Options::from_code(&data, &self.codes[node])
         };
