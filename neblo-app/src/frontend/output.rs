@@ -3,6 +3,8 @@
 //! A command waits until its output is written. A node does not: `background` writes its messages.
 
 mod background;
+#[cfg(test)]
+pub(crate) mod tests;
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::OnceLock;
@@ -25,17 +27,26 @@ pub struct Output {
     discards: bool,
     /// Whether to write in the background.
     never_waits: bool,
+    /// Takes the place of stdout and stderr.
+    #[cfg(test)]
+    transcript: Option<&'static tests::Transcript>,
 }
 
 impl Output {
     /// Creates an output for JSON or text.
     pub fn new(json: bool) -> Self {
-        Self { json, discards: false, never_waits: false }
+        Self {
+            json,
+            discards: false,
+            never_waits: false,
+            #[cfg(test)]
+            transcript: None,
+        }
     }
 
     /// Discards everything, for nodes inside other programs.
     pub fn discard() -> Self {
-        Self { json: false, discards: true, never_waits: true }
+        Self { discards: true, never_waits: true, ..Self::new(false) }
     }
 
     /// Returns the same output for a node. It never waits, because a node goes on when its terminal stands still. Some
@@ -51,6 +62,10 @@ impl Output {
 
     /// Whether to show progress bars.
     pub(crate) fn interactive(self) -> bool {
+        #[cfg(test)]
+        if self.transcript.is_some() {
+            return false;
+        }
         !self.discards && std::io::stderr().is_terminal()
     }
 
@@ -79,6 +94,10 @@ impl Output {
 
     /// Writes a line to stdout. A command continues if this fails, because its work matters more than its output.
     fn write_line(self, text: &str) {
+        #[cfg(test)]
+        if let Some(transcript) = self.transcript {
+            return transcript.stdout.lock().push(text.to_owned());
+        }
         if self.never_waits {
             return background::push(Destination::Stdout, format!("{text}\n").as_bytes());
         }
@@ -106,6 +125,10 @@ impl Output {
     pub(crate) fn say(self, text: impl std::fmt::Display) {
         if self.discards {
             return;
+        }
+        #[cfg(test)]
+        if let Some(transcript) = self.transcript {
+            return transcript.stderr.lock().push(text.to_string());
         }
         if self.never_waits {
             return background::push(Destination::Stderr, format!("{text}\n").as_bytes());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::harness::{Net, Node, Signal, bytes, finish, neblo, pick_ends, wait_until};
+use crate::harness::{Net, Node, bytes, finish, neblo, pick_ends, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
 const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\n";
@@ -77,61 +77,4 @@ fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup(
     assert_ne!(changed["link"], all[0]["link"]);
     publisher.run(&["unpublish", changed["link"].as_str().unwrap()]).expect(0);
     wait_for_hits(requester, &["search", "img"], 0);
-}
-
-#[test]
-fn only_its_link_finds_an_unlisted_file_also_after_a_restart_or_a_change() {
-    let mut net = Net::with_config(5, 12, CONFIG);
-    net.wait_ready(SOON);
-    let (letter, listed, got) = (net.path("letter.txt"), net.path("menu.txt"), net.path("got.txt"));
-    fs::write(&letter, "for your eyes").unwrap();
-    fs::write(&listed, "for everybody").unwrap();
-    let link = net.nodes[1].publish(&letter, &["--unlisted"]);
-    net.nodes[1].publish(&listed, &[]);
-    let get = |net: &Net, link: &str, text: &str| {
-        wait_until(SOON, "the file arrives", || {
-            let done = net.nodes[2].run(&["get", link, "--overwrite", "--allow-weak", "-o", got.to_str().unwrap()]);
-            (done.code == Some(0)).then_some(())
-        });
-        assert_eq!(fs::read_to_string(&got).unwrap(), text);
-        fs::remove_file(&got).unwrap();
-        for node in &net.nodes {
-            assert_eq!(list_names(&wait_for_hits(node, &["search"], 1)), ["menu.txt"]);
-        }
-    };
-    get(&net, &link, "for your eyes");
-    assert!(net.nodes[1].run(&["list"]).expect(0).stdout.contains("letter.txt  (unlisted)"));
-
-    net.nodes[1].signal(Signal::Interrupt);
-    net.nodes[1].wait(SOON);
-    net.restart(1);
-    net.wait_ready(SOON);
-    get(&net, &link, "for your eyes");
-
-    fs::write(&letter, "for your eyes only").unwrap();
-    let changed = net.nodes[1].run(&["publish", "--changed", "--allow-weak", "--json"]).expect(0).json().remove(0);
-    get(&net, changed["link"].as_str().unwrap(), "for your eyes only");
-    net.nodes[1].run(&["publish", letter.to_str().unwrap(), "--unlisted", "--follow"]).expect(2);
-}
-
-#[test]
-fn a_large_catalogue_is_saved_and_corrected_after_a_restart() {
-    let mut net = Net::with_config(5, 12, CONFIG);
-    net.wait_ready(SOON);
-    let (folder, later) = (net.path("archive"), net.path("later.txt"));
-    fs::create_dir(&folder).unwrap();
-    (0..400).for_each(|nth| fs::write(folder.join(format!("{nth:x>200}.txt")), "").unwrap());
-    fs::write(&later, "new").unwrap();
-    let link = net.nodes[1].publish(&folder, &[]);
-    wait_for_hits(&net.nodes[2], &["search", "xxx", "--limit", "1000"], 400);
-    net.nodes[2].signal(Signal::Interrupt);
-    net.nodes[2].wait(SOON);
-    assert!(fs::metadata(net.nodes[2].data_dir.join("catalogue")).unwrap().len() > 80_000);
-
-    net.nodes[1].run(&["unpublish", &link]).expect(0);
-    net.nodes[1].publish(&later, &[]);
-    net.restart(2);
-    wait_until(SOON, "the catalogue is up to date", || {
-        (list_names(&net.nodes[2].run(&["search", "--json", "--allow-weak"]).json()) == ["later.txt"]).then_some(())
-    });
 }

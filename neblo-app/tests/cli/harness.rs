@@ -7,6 +7,8 @@
 mod download;
 #[path = "harness/nested_dir.rs"]
 mod nested_dir;
+#[path = "harness/values.rs"]
+mod values;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -23,6 +25,8 @@ use serde_json::Value;
 #[allow(unused_imports, reason = "each test uses a part of it")]
 pub(crate) use self::download::{Download, Gap};
 pub(crate) use self::nested_dir::NestedDir;
+#[allow(unused_imports, reason = "each test uses a part of it")]
+pub(crate) use self::values::{Finished, bytes};
 
 /// Time after which a step of a test hangs. It says nothing about speed.
 pub(crate) const HANG_LIMIT: Duration = Duration::from_secs(120);
@@ -59,32 +63,6 @@ pub(crate) fn neblo() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_neblo"));
     command.env_remove("NEBLO_DATA_DIR").env_remove("NEBLO_LOG").stdin(Stdio::null());
     command
-}
-
-/// Result of a finished command.
-#[derive(Debug)]
-pub(crate) struct Finished {
-    pub(crate) code: Option<i32>,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
-
-impl Finished {
-    /// The JSON objects on stdout, one per line.
-    pub(crate) fn json(&self) -> Vec<Value> {
-        let lines = self
-            .stdout
-            .lines()
-            .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in {line:?}\n{self:?}")));
-        lines.collect()
-    }
-
-    /// Panics unless the command ended with this exit code.
-    #[track_caller]
-    pub(crate) fn expect(self, code: i32) -> Self {
-        assert_eq!(self.code, Some(code), "{self:#?}");
-        self
-    }
 }
 
 /// Runs a command, and waits until it ends.
@@ -392,14 +370,6 @@ pub(crate) fn pick_ends(statuses: &[Value]) -> (usize, usize) {
     let publisher = statuses.iter().position(is_member).expect("a member");
     let is_elsewhere = |other: &Value| is_member(other) && subgroup(other) != subgroup(&statuses[publisher]);
     (publisher, statuses.iter().position(is_elsewhere).expect("a member of another subgroup"))
-}
-
-/// Bytes that rarely repeat and differ for each seed.
-pub(crate) fn bytes(len: usize, seed: u32) -> Vec<u8> {
-    // Tests are not optimised, so a loop of their own would take a second for two megabytes.
-    let mut bytes = vec![0; len];
-    blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
-    bytes
 }
 
 /// A running command. Dropping it kills the process.

@@ -8,18 +8,16 @@
 mod alone;
 mod background;
 mod catalogue;
-mod choices;
 mod circles;
 mod crashes;
 mod damage;
-mod endings;
 mod failures;
-mod fetched;
 mod following;
 mod friends;
 mod getting;
 mod harness;
 mod invitations;
+#[cfg(target_os = "linux")]
 mod keepers;
 mod kills;
 mod losses;

@@ -151,6 +151,46 @@ enum Command {
 }
 
 impl Command {
+    async fn run(self, env: &Env) -> Result<(), Problem> {
+        match self {
+            Command::Demo(command) => command.run(env).await,
+            // On Ctrl-C, the node leaves the network first.
+            Command::Up(command) => command.run(env).await,
+            Command::Join(command) => command.run(env).await,
+            Command::New(command) => interruptible(command.run(env)).await,
+            Command::Open(command) => interruptible(command.run(env)).await,
+            Command::Stop(command) => interruptible(command.run(env)).await,
+            Command::Service(command) => interruptible(command.run(env)).await,
+            Command::Networks(command) => interruptible(command.run(env)).await,
+            Command::Invite(command) => interruptible(command.run(env)).await,
+            Command::Remove(command) => interruptible(command.run(env)).await,
+            Command::Address(command) => interruptible(command.run(env)).await,
+            Command::Recover(command) => interruptible(command.run(env)).await,
+            Command::Publish(command) => interruptible(command.run(env)).await,
+            Command::List(command) => interruptible(command.run(env)).await,
+            Command::Unpublish(command) => interruptible(command.run(env)).await,
+            Command::Keep(command) => interruptible(command.run(env)).await,
+            Command::Browse(command) => command.run(env).await,
+            Command::Search(command) => interruptible(command.run(env)).await,
+            // On Ctrl-C, it also stops the download in the node.
+            Command::Get(command) => command.run(env).await,
+            Command::Expose(command) => interruptible(command.run(env)).await,
+            // Ctrl-C is the usual way to end it.
+            Command::Connect(command) => command.run(env).await,
+            Command::Visit(command) => command.run(env).await,
+            Command::Proxy(command) => command.run(env).await,
+            Command::Grant(command) => interruptible(command.run(env)).await,
+            Command::Tokens(command) => interruptible(command.run(env)).await,
+            Command::Status(command) => interruptible(command.run(env)).await,
+            Command::Peers(command) => interruptible(command.run(env)).await,
+            Command::Paths(command) => interruptible(command.run(env)).await,
+            Command::Transfers(command) => interruptible(command.run(env)).await,
+            Command::Verify(command) => interruptible(command.run(env)).await,
+            Command::Completions(command) => command.run(env),
+            Command::Man(command) => command.run(env),
+        }
+    }
+
     /// Whether it runs a node until the user stops it.
     fn runs_node(&self) -> bool {
         matches!(self, Self::Up(_) | Self::Join(_))
@@ -332,45 +372,7 @@ fn run(mut cli: Cli, out: Output) -> anyhow::Result<()> {
     env.check_other_circles(cli.command.find_stake())?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the runtime")?;
-    let done = runtime.block_on(async {
-        match cli.command {
-            Command::Demo(command) => command.run(&env).await,
-            // On Ctrl-C, the node leaves the network first.
-            Command::Up(command) => command.run(&env).await,
-            Command::Join(command) => command.run(&env).await,
-            Command::New(command) => interruptible(command.run(&env)).await,
-            Command::Open(command) => interruptible(command.run(&env)).await,
-            Command::Stop(command) => interruptible(command.run(&env)).await,
-            Command::Service(command) => interruptible(command.run(&env)).await,
-            Command::Networks(command) => interruptible(command.run(&env)).await,
-            Command::Invite(command) => interruptible(command.run(&env)).await,
-            Command::Remove(command) => interruptible(command.run(&env)).await,
-            Command::Address(command) => interruptible(command.run(&env)).await,
-            Command::Recover(command) => interruptible(command.run(&env)).await,
-            Command::Publish(command) => interruptible(command.run(&env)).await,
-            Command::List(command) => interruptible(command.run(&env)).await,
-            Command::Unpublish(command) => interruptible(command.run(&env)).await,
-            Command::Keep(command) => interruptible(command.run(&env)).await,
-            Command::Browse(command) => command.run(&env).await,
-            Command::Search(command) => interruptible(command.run(&env)).await,
-            // On Ctrl-C, it also stops the download in the node.
-            Command::Get(command) => command.run(&env).await,
-            Command::Expose(command) => interruptible(command.run(&env)).await,
-            // Ctrl-C is the usual way to end it.
-            Command::Connect(command) => command.run(&env).await,
-            Command::Visit(command) => command.run(&env).await,
-            Command::Proxy(command) => command.run(&env).await,
-            Command::Grant(command) => interruptible(command.run(&env)).await,
-            Command::Tokens(command) => interruptible(command.run(&env)).await,
-            Command::Status(command) => interruptible(command.run(&env)).await,
-            Command::Peers(command) => interruptible(command.run(&env)).await,
-            Command::Paths(command) => interruptible(command.run(&env)).await,
-            Command::Transfers(command) => interruptible(command.run(&env)).await,
-            Command::Verify(command) => interruptible(command.run(&env)).await,
-            Command::Completions(command) => command.run(&env),
-            Command::Man(command) => command.run(&env),
-        }
-    });
+    let done = runtime.block_on(cli.command.run(&env));
     // A blocking task may still be reading a file. Do not wait for it.
     runtime.shutdown_background();
     Ok(done.map_err(|problem| env.explain_absence(problem))?)
@@ -421,6 +423,9 @@ pub fn command() -> clap::Command {
 
 #[cfg(test)]
 mod tests {
+    #[cfg(unix)]
+    mod stories;
+
     use super::*;
 
     #[test]

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::harness::{Net, Node};
+use super::harness::{Net, Node};
 
 const SOON: Duration = Duration::from_secs(90);
-const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\nallow_weak = true\n";
+const CONFIG: &str = "join_cost = 0\n[paths]\nreturn_within = 0\nallow_weak = true\n";
 
 fn write(path: &Path) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -22,7 +22,7 @@ fn share(node: &Node, folder: &Path, options: &[&str]) -> Vec<String> {
 
 #[test]
 fn downloads_stay_out_of_shared_folders_in_both_orders() {
-    let mut net = Net::with_config(3, 12, CONFIG);
+    let mut net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     for file in ["ann/clinic/1.txt", "ann/trip/1.txt", "ann/letter.txt", "ann/documents/2.txt", "ben/documents/own.txt"]
     {

@@ -32,7 +32,7 @@ fn find_link(circle: &Circle, name: &str) -> Option<String> {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn an_edit_or_a_rename_takes_only_the_changed_files_from_the_keeper() {
-    let mut circle = Circle::start(4, "1GB");
+    let mut circle = Circle::start(5, "1GB");
     let (album, [deleted, edited, renamed, untouched]) = write_album(&circle);
     circle.publish_kept(&album);
     let links = ["c.raw", "d.raw"].map(|name| wait_until(SOON, "a friend finds it", || find_link(&circle, name)));
@@ -58,14 +58,14 @@ fn an_edit_or_a_rename_takes_only_the_changed_files_from_the_keeper() {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_keeper_serves_the_last_version_until_it_has_the_next() {
-    let mut circle = Circle::start(4, "1GB");
+    let mut circle = Circle::start(5, "1GB");
     let (album, photos) = write_album(&circle);
     let first = circle.nodes[PUBLISHER].publish(&album, &["--follow", "--wait-kept"]);
     circle.stop(PUBLISHER);
     let settings = circle.nodes[PUBLISHER].data_dir.join("neblo.toml");
     fs::write(&settings, fs::read_to_string(&settings).unwrap() + "\n[limits]\nupload_rate = \"100 KiB/s\"\n").unwrap();
     circle.restart(PUBLISHER);
-    circle.wait_for_members(&[0, 1, 2, 3]);
+    circle.wait_for_members(&[0, 1, 2, 3, 4]);
     circle.write("album/film.raw", &bytes(30 << 20, 9));
     circle.nodes[PUBLISHER].publish(&album, &["--follow"]);
     let count_copies = || circle.report()["copies"].as_array().unwrap().len();
@@ -75,7 +75,7 @@ fn a_keeper_serves_the_last_version_until_it_has_the_next() {
 
     // Unpublishing the new version ends the old one too.
     circle.restart(PUBLISHER);
-    circle.wait_for_members(&[0, 1, 2, 3]);
+    circle.wait_for_members(&[0, 1, 2, 3, 4]);
     circle.run(PUBLISHER, &["unpublish", album.to_str().unwrap()]).expect(0);
     circle.wait_for_copies(SOON, &[]);
 }

@@ -2,28 +2,28 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::harness::{Download, Net, Node, bytes};
+use super::harness::{Download, Net, Node, bytes, now};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 /// Downloads would take minutes.
-const SLOW: &str = "join_cost = 3\n[limits]\nupload_rate = \"512 KiB/s\"\n";
+const SLOW: &str = "join_cost = 0\n[limits]\nupload_rate = \"512 KiB/s\"\n";
 const UPLOAD_RATE: f64 = 512.0 * 1024.0;
 
 /// Fetches `link`, calls `take_back` meanwhile, and returns the error that the friend sees.
 fn take_back(publisher: &Node, friend: &Node, source: &Path, to: &Path, take_back: impl FnOnce(&str)) -> String {
     let link = publisher.publish(source, &[]);
-    let started = Instant::now();
+    let started = now();
     let mut download = Download::start(friend, &link, to);
     download.wait_bytes(MIB, WITHIN);
-    let began = Instant::now();
+    let began = now();
     take_back(&link);
-    // A busy machine takes longer to get here, and the publisher rightly sends all that time.
-    let sent_before = (started.elapsed().as_secs_f64() * UPLOAD_RATE) as u64;
+    // The publisher rightly sends until here.
+    let sent_before = ((now() - started).as_secs_f64() * UPLOAD_RATE) as u64;
     assert_eq!(download.wait_end(Duration::from_secs(20)), Some(7), "{:?}", download.error);
-    println!("measured: {} ended after {:?}", source.display(), began.elapsed());
+    println!("measured: {} ended after {:?}", source.display(), now() - began);
     // A second's data may follow, and the windows that were read already.
     println!("measured: {} bytes arrived, and {sent_before} may have left before", download.done);
     assert!(download.done < sent_before + 3 * MIB, "{} bytes arrived", download.done);

@@ -1,11 +1,12 @@
 //! Tests `neblo publish --later`. The circle's batches lie a week apart, until a test lets them come often.
 
+use super::super::harness::now;
 use super::*;
 
 impl Circle {
     /// Restarts all members with batches that come every so many seconds. The first is at least a period away.
     fn set_batches(&mut self, every: i64) {
-        let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
+        let now = now().as_secs() as i64;
         let all = Vec::from_iter(0..self.nodes.len());
         all.iter().for_each(|number| drop(self.stop(*number)));
         for number in 0..self.nodes.len() {
@@ -99,7 +100,7 @@ fn versions_and_the_withdrawal_come_with_batches_while_the_publisher_is_off() {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_publisher_who_has_lost_the_key_of_a_hidden_copy_is_told() {
-    let mut circle = Circle::start(4, "10MB");
+    let mut circle = Circle::start(5, "10MB");
     circle.set_batches(7 * 86_400);
     let album = circle.write("album/1.raw", b"photo").parent().unwrap().to_owned();
     circle.nodes[PUBLISHER].publish(&album, &["--later"]);

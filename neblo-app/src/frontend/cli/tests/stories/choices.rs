@@ -1,18 +1,15 @@
 //! A choice for privacy belongs to the path, and holds after a restart.
 
 use std::fs;
-use std::io::Write;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tempfile::tempdir;
 
-use crate::harness::{Net, Node, Signal, run, wait_until};
+use super::harness::{Kit, NestedDir, Net, Node, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
-const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\nallow_weak = true\n";
+const CONFIG: &str = "join_cost = 0\n[paths]\nreturn_within = 0\nallow_weak = true\n";
 
 fn list(node: &Node) -> Vec<Value> {
     node.run(&["list", "--json"]).expect(0).json()
@@ -26,7 +23,7 @@ fn wait_for_hits(node: &Node, word: &str, count: usize) {
 
 #[test]
 fn a_path_stays_unlisted_until_its_user_lists_it() {
-    let net = Net::with_config(3, 12, CONFIG);
+    let net = Net::with_config(4, 12, CONFIG);
     net.wait_ready(SOON);
     let (node, folder, alias) = (&net.nodes[1], net.path("divorce"), net.path("alias"));
     fs::create_dir(&folder).unwrap();
@@ -51,7 +48,7 @@ fn a_path_stays_unlisted_until_its_user_lists_it() {
 
 #[test]
 fn a_cleaned_copy_knows_its_original() {
-    let mut net = Net::with_config(3, 12, CONFIG);
+    let mut net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let (album, photo) =
         (net.path("album"), Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files/place.jpg"));
@@ -62,8 +59,7 @@ fn a_cleaned_copy_knows_its_original() {
     let cleaned = net.nodes[1].run(&["publish", path, "--clean", "--follow"]).expect(0);
     assert!(cleaned.stderr.contains("which was not cleaned, is no longer shared"), "{cleaned:?}");
 
-    net.nodes[1].signal(Signal::Interrupt);
-    net.nodes[1].wait(SOON);
+    net.nodes[1].stop();
     net.restart(1);
     net.wait_ready(SOON);
     let (node, copies) = (&net.nodes[1], net.nodes[1].data_dir.join("copies"));
@@ -90,21 +86,12 @@ fn a_cleaned_copy_knows_its_original() {
 
 #[test]
 fn unpublishing_right_after_a_start_takes_a_folder_out_of_the_circles_list() {
-    let dir = tempdir().unwrap();
+    let (dir, _kit) = (NestedDir::create(), Kit::start());
     let [ann, ben, folder] = ["ann", "ben", "diagnosis"].map(|name| dir.path().join(name));
-    let listen = ["--listen", "/ip4/127.0.0.1/tcp/0"];
-    let run_in = |data: &Path, args: &[&str]| run(&[args, &["--data-dir", data.to_str().unwrap()]].concat());
-    for data in [&ann, &ben, &folder] {
-        fs::create_dir(data).unwrap();
-    }
-    [&ann, &ben].iter().for_each(|data| fs::write(data.join("neblo.toml"), CONFIG).unwrap());
-    run_in(&ann, &[&["new", "club"][..], &listen].concat()).expect(0);
-    run_in(&ann, &["stop"]).expect(0);
-    let ann = Node::start(&ann, &listen);
-    let code = ann.run(&["invite"]).expect(0).stdout;
-    run_in(&ben, &[&["join", code.trim(), "--background"][..], &listen].concat()).expect(0);
-    run_in(&ben, &["stop"]).expect(0);
-    let mut publisher = Node::start(&ben, &listen);
+    fs::create_dir(&folder).unwrap();
+    // With more people, another one would take over as leader while Ann is away.
+    let ann = Node::found(&ann, CONFIG);
+    let mut publisher = ann.invite(&ben, CONFIG);
     wait_until(SOON, "both are ready", || {
         [&ann, &publisher].iter().all(|it| it.status()["ready"] == true).then_some(())
     });
@@ -113,29 +100,28 @@ fn unpublishing_right_after_a_start_takes_a_folder_out_of_the_circles_list() {
     wait_for_hits(&ann, "results", 1);
     let rows = || ann.status()["directory_rows"].as_u64();
 
-    // Ann's node stands still, so no run of Ben's node can announce the folder before it is unpublished.
-    ann.signal(Signal::Stop);
+    // Ann's node is cut off, so no run of Ben's node can announce the folder before it is unpublished.
+    ann.isolate();
     publisher.kill();
-    let mut publisher = Node::start(&ben, &listen);
+    publisher.start();
     publisher.run(&["unpublish", folder.to_str().unwrap()]).expect(0);
     publisher.kill();
-    ann.signal(Signal::Continue);
+    ann.reconnect();
     assert_eq!(rows(), Some(2), "the circle still lists the folder and its files");
-    let _publisher = Node::start(&ben, &listen);
+    publisher.start();
     wait_until(SOON, "the rows are gone", || (rows() == Some(0)).then_some(()));
 }
 
 /// Calls the API, and returns the last line of the answer.
 fn call(node: &Node, head: &str, body: &str) -> Value {
-    let mut socket = UnixStream::connect(node.data_dir.join("neblo.sock")).unwrap();
     let head = head.replacen('\n', " HTTP/1.0\r\n", 1);
-    write!(socket, "{head}content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
-    serde_json::from_str(std::io::read_to_string(socket).unwrap().lines().last().unwrap()).unwrap()
+    let request = format!("{head}content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    serde_json::from_str(node.exchange(request).lines().last().unwrap()).unwrap()
 }
 
 #[test]
 fn adding_to_an_album_leaves_its_files_as_they_are() {
-    let net = Net::with_config(3, 12, CONFIG);
+    let net = Net::with_config(4, 12, CONFIG);
     net.wait_ready(SOON);
     let node = &net.nodes[1];
     let page = r#"<html><head><meta name="author" content="Ann Example"></head></html>"#;
@@ -163,7 +149,7 @@ fn adding_to_an_album_leaves_its_files_as_they_are() {
 
 #[test]
 fn each_route_that_publishes_keeps_the_choices_for_privacy() {
-    let net = Net::with_config(3, 12, CONFIG);
+    let net = Net::with_config(4, 12, CONFIG);
     net.wait_ready(SOON);
     let node = &net.nodes[1];
     let publish = |head: &str, body: &str| {

@@ -1,22 +1,16 @@
 //! Tests that the status says who learns what, and that a user's choices count for what was asked.
 
-use std::io::{Read, Write};
-use std::os::unix::net::UnixStream;
-
 use serde_json::{Value, json};
 
+use super::super::harness::{Node, wait_until};
 use super::{Circle, FRIEND, KEEPER, PUBLISHER, SOON};
-use crate::harness::{Node, wait_until};
 
 /// Calls the node as its page does: with a body, it posts. Returns the status code and the answer.
 fn call(node: &Node, path: &str, body: Option<Value>) -> (u16, Value) {
     let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body.to_string()));
-    let mut socket = UnixStream::connect(node.data_dir.join("neblo.sock")).unwrap();
     let head =
         format!("{method} {path} HTTP/1.1\r\nHost: neblo\r\nContent-Type: application/json\r\nConnection: close");
-    write!(socket, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).unwrap();
+    let answer = node.exchange(format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
 }

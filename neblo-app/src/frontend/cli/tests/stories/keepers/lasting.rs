@@ -2,13 +2,13 @@
 
 use std::fs;
 
+use super::super::harness::{bytes, wait_until};
 use super::{Circle, FRIEND, KEEPER, PUBLISHER, SOON, find_content};
-use crate::harness::{bytes, wait_until};
 
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_keeper_mends_after_a_crash_finds_its_disk_again_and_adopts() {
-    let mut circle = Circle::start(3, "3MB");
+    let mut circle = Circle::start(5, "3MB");
     let [disk, moved, drawer] = ["disk", "moved", "drawer"].map(|name| circle.dir.path().join(name));
     fs::create_dir(&disk).unwrap();
     circle.run(KEEPER, &["keep", "--dir", disk.to_str().unwrap()]).expect(0);

@@ -1,0 +1,12 @@
+//! Stories of people who use the commands, on the test kit. Nodes and commands run in this process, and in virtual time.
+//!
+//! Stories about processes, signals, terminals and pipes are in `tests/cli`.
+
+mod catalogue;
+mod choices;
+mod endings;
+mod fetched;
+mod following;
+mod harness;
+mod keepers;
+mod seeds;

@@ -1,0 +1,19 @@
+//! Records the output of a command that runs inside a test.
+
+use parking_lot::Mutex;
+
+use super::Output;
+
+/// What a command has printed so far, without the line break after each text.
+#[derive(Debug, Default)]
+pub(crate) struct Transcript {
+    pub(crate) stdout: Mutex<Vec<String>>,
+    pub(crate) stderr: Mutex<Vec<String>>,
+}
+
+impl Output {
+    /// Returns the same output for a script that reads `transcript`.
+    pub(crate) fn record_in(self, transcript: &'static Transcript) -> Self {
+        Self { transcript: Some(transcript), ..self }
+    }
+}
