@@ -225,7 +225,7 @@ impl Publish {
         warned: &mut BTreeSet<String>,
     ) -> Result<String, Problem> {
         let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
-        let Self { no_copies, copies, .. } = *self;
+        let Self { no_copies, copies, unlisted, .. } = *self;
         let later = (self.later || self.now).then_some(self.later);
         let (name, tags) = (self.name.clone(), self.tags.clone());
         let events = match open(path).await? {
@@ -247,6 +247,7 @@ impl Publish {
                     no_copies,
                     copies,
                     listed,
+                    unlisted,
                     later,
                     moved,
                     ..PublishRequest::default()
@@ -273,6 +274,7 @@ impl Publish {
                     secrets,
                     no_copies,
                     no_dates,
+                    unlisted,
                     later,
                     ..PublishRequest::default()
                 };
