@@ -9,6 +9,7 @@ mod builder;
 pub mod circle;
 pub mod code;
 mod error;
+mod first_connections;
 mod folder;
 mod host;
 mod membership;

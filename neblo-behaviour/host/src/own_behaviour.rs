@@ -16,6 +16,7 @@ use libp2p::{Multiaddr, PeerId};
 use parking_lot::Mutex;
 
 use crate::behaviour::{Behaviour, BehaviourEvent};
+use crate::first_connections::FirstConnections;
 use crate::swarm::HasHost;
 
 /// Most events that wait for the program.
@@ -28,6 +29,7 @@ pub struct OwnBehaviour<B: NetworkBehaviour>(Arc<Mutex<Shared<B>>>);
 
 struct Shared<B: NetworkBehaviour> {
     behaviour: B,
+    first_connections: FirstConnections,
     events: VecDeque<B::ToSwarm>,
     swarm: Waker,
     program: Waker,
@@ -39,7 +41,8 @@ impl<B: NetworkBehaviour> OwnBehaviour<B> {
     /// Returns the program's side and the swarm's.
     pub(crate) fn new(behaviour: B) -> (Self, InSwarm<B>) {
         let (swarm, program) = (Waker::noop().clone(), Waker::noop().clone());
-        let shared = Shared { behaviour, events: VecDeque::new(), swarm, program, is_closed: false };
+        let first_connections = FirstConnections::default();
+        let shared = Shared { behaviour, first_connections, events: VecDeque::new(), swarm, program, is_closed: false };
         let shared = Arc::new(Mutex::new(shared));
         (Self(shared.clone()), InSwarm(shared))
     }
@@ -138,7 +141,11 @@ impl<B: NetworkBehaviour> NetworkBehaviour for InSwarm<B> {
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
-        self.0.lock().behaviour.on_swarm_event(event);
+        let Shared { behaviour, first_connections, .. } = &mut *self.0.lock();
+        behaviour.on_swarm_event(event);
+        if let Some(replacement) = first_connections.on_swarm_event(event) {
+            behaviour.on_swarm_event(replacement);
+        }
     }
 
     fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {

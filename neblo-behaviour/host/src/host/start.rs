@@ -32,6 +32,9 @@ impl Builder {
 
     /// Starts the host with a behaviour of your own in its swarm. To add several, derive `NetworkBehaviour` for a struct of them.
     ///
+    /// If a peer's first connection closes while others remain, your behaviour gets `ConnectionEstablished` once more for the oldest of
+    /// those, with `other_established: 0`. So it also greets a peer that has restarted before its old connection has ended.
+    ///
     /// # Errors
     ///
     /// As for [`start`](Self::start).

@@ -81,6 +81,32 @@ fn own_behaviours_talk_in_the_swarms_of_hosts() {
 }
 
 #[test]
+fn a_chat_goes_on_with_a_member_whose_crash_nobody_has_noticed() {
+    run(async |net| {
+        let topic = || gossipsub::IdentTopic::new("moves");
+        let start = async move |builder: Builder| {
+            let mut chat = make_chat(builder.identity());
+            chat.subscribe(&topic()).unwrap();
+            builder.start_with(chat).await
+        };
+        let mut members = net.start_circle_with(2, start).await;
+        for round in 0..3 {
+            let message = format!("move {round}");
+            let publish = |chat: &mut gossipsub::Behaviour| chat.publish(topic(), message.clone());
+            assert!(net.wait_until(async || members[1].own().with(publish).is_ok()).await < MINUTE);
+            loop {
+                if let gossipsub::Event::Message { message: got, .. } = members[0].own_mut().next().await.unwrap() {
+                    break assert_eq!(got.data, message.as_bytes());
+                }
+            }
+            // As over QUIC, the friend still holds the connections of the former process.
+            net.reset_connections(&members[1], &members[0]);
+            members[1].restart().await;
+        }
+    });
+}
+
+#[test]
 fn a_host_returns_to_its_friends_without_an_address() {
     run(async |net| {
         let [one, two, three] = [(); 3].map(|()| add_home(&net));
