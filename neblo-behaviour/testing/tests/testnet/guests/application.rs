@@ -81,7 +81,13 @@ impl Process {
                     seen.open_circuits += 1;
                 }
                 relay::Event::CircuitClosed { .. } => seen.open_circuits = seen.open_circuits.saturating_sub(1),
-                relay::Event::CircuitReqDenied { .. } => seen.denied_circuits += 1,
+                relay::Event::CircuitReqDenied { src_peer_id, dst_peer_id, status } => {
+                    println!(
+                        "{status:?} from {src_peer_id} to {dst_peer_id}, beside {} open circuits",
+                        seen.open_circuits
+                    );
+                    seen.denied_circuits += 1;
+                }
                 _ => {}
             },
             _ => {}
