@@ -157,9 +157,10 @@ fn a_service_names_its_crashes_and_stays_off_after_the_fifth() {
         };
         let listen = ["--listen", "/ip4/127.0.0.1/tcp/0"];
         let start = || Node::start_with(prepare(), dir.path(), &listen, |mut command| command.spawn());
+        let read_crash = |node: &Node| node.run(&["status", "--json"]).expect(0).json()[0]["last_crash"].clone();
         for crashes in 0..5 {
             let mut node = start();
-            assert_eq!(node.status()["last_crash"]["count"].as_u64().unwrap_or(0), crashes);
+            assert_eq!(read_crash(&node)["count"].as_u64().unwrap_or(0), crashes);
             node.kill();
         }
         let last = prepare().args(["up", "--data-dir"]).arg(dir.path()).args(listen).output().unwrap();
@@ -176,7 +177,7 @@ fn a_service_names_its_crashes_and_stays_off_after_the_fifth() {
         let mut run: Value = serde_json::from_slice(&fs::read(&marker).unwrap()).unwrap();
         run["boot_id"] = "an earlier boot".into();
         fs::write(&marker, run.to_string()).unwrap();
-        assert!(start().status()["last_crash"].is_null());
+        assert!(read_crash(&start()).is_null());
     }
 }
 

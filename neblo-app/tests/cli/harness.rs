@@ -13,6 +13,7 @@ mod values;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -181,11 +182,20 @@ impl Node {
         self.run(&args).expect(0).json().remove(0)["link"].as_str().unwrap().to_owned()
     }
 
-    /// Output of `status --json`.
+    /// Returns what `status --json` prints, but for `last_crash`. Tests poll it, so it asks the node without starting a process.
     pub(crate) fn status(&self) -> Value {
-        let status = self.run(&["status", "--json"]);
-        assert_eq!(status.code, Some(0), "{status:#?}\nthe node has printed:\n{}", self.stderr());
-        status.json().remove(0)
+        let answer = self.request_status().unwrap_or_else(|error| format!("no answer: {error}"));
+        match answer.split_once("\r\n\r\n") {
+            Some((head, body)) if head.starts_with("HTTP/1.0 200 ") => serde_json::from_str(body).unwrap(),
+            _ => panic!("{answer}\nthe node has printed:\n{}", self.stderr()),
+        }
+    }
+
+    fn request_status(&self) -> std::io::Result<String> {
+        let mut socket = UnixStream::connect(self.data_dir.join("neblo.sock"))?;
+        socket.set_read_timeout(Some(HANG_LIMIT))?;
+        socket.write_all(b"GET /v1/status HTTP/1.0\r\n\r\n")?;
+        std::io::read_to_string(socket)
     }
 
     /// Its process id.
@@ -315,7 +325,6 @@ impl Net {
 
     /// Waits until all nodes are ready, and returns their statuses.
     pub(crate) fn wait_ready(&self, within: Duration) -> Vec<Value> {
-        // Each status starts a process, so stop at the first node that is not ready.
         let ready = |node: &Node| Some(node.status()).filter(|status| status["ready"] == true);
         wait_until(within, "all nodes are ready", || self.nodes.iter().map(ready).collect())
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
 
 use crate::lab::{Families, Host, Lab};
+use crate::nodes::do_at_once;
 use crate::router::Kind;
 
 /// Time limit for packets that must arrive.
@@ -112,19 +113,21 @@ fn probe_tcp(home: &Host, a: &Host, b: &Host) -> Seen {
 
 pub(crate) fn routers_do_what_their_kinds_say() {
     let mut lab = Lab::open_alone();
-    let (a, b) = (lab.host(Kind::Open), lab.host(Kind::Open));
+    let kinds = [Kind::Open].into_iter().chain(Kind::HOMES);
+    let hosts: Vec<_> = kinds.map(|kind| [kind, Kind::Open, Kind::Open].map(|kind| lab.host(kind))).collect();
     let anyone = ["another host", "another port", "asked"];
-    for kind in [Kind::Open].into_iter().chain(Kind::HOMES) {
-        let home = lab.host(kind);
+    // Each probe waits for packets that must not come, so all kinds wait together.
+    do_at_once(hosts.len(), &hosts, |[home, a, b]| {
+        let kind = home.kind;
         assert_eq!(home.address == home.public, kind == Kind::Open);
         let kept = kind != Kind::Symmetric;
         let heard = if matches!(kind, Kind::Open | Kind::Cone) { &anyone[..] } else { &anyone[2..] };
         let udp = Seen { one_port: kept, same_as_inside: kept, heard: heard.iter().copied().collect() };
-        assert_eq!(probe_udp(&home, &a, &b), (kind != Kind::UdpBlocked).then_some(udp), "UDP, {kind}");
+        assert_eq!(probe_udp(home, a, b), (kind != Kind::UdpBlocked).then_some(udp), "UDP, {kind}");
         let heard = if kind == Kind::Open { &anyone[..1] } else { &[] };
         let tcp = Seen { one_port: kept, same_as_inside: kept, heard: heard.iter().copied().collect() };
-        assert_eq!(probe_tcp(&home, &a, &b), tcp, "TCP, {kind}");
-    }
+        assert_eq!(probe_tcp(home, a, b), tcp, "TCP, {kind}");
+    });
 }
 
 /// Whether two hosts at home hear each other after a third host has told them their addresses.

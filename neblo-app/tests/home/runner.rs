@@ -11,8 +11,8 @@ use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::lab::Lab;
 
-/// Labs that run at once. Most of the time, their nodes wait for timers.
-const THREADS: usize = 9;
+/// Labs that run at once. Their nodes often wait for timers, but this many fill two cores.
+const THREADS: usize = 12;
 
 /// Time after which a whole test hangs. On a busy machine, the longest takes over four minutes.
 const TEST_HANG_LIMIT: Duration = Duration::from_secs(15 * 60);
