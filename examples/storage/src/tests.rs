@@ -9,7 +9,7 @@ fn no_block_is_lost_while_nodes_die_join_and_leave() {
     neblo_testing::run(async |net| {
         net.set_delay(std::time::Duration::from_millis(50));
         let wiring = Wiring::Testnet(net);
-        assert_eq!(run(&wiring, &Options { blocks: 120, rounds: 1, ..options() }).await.unwrap(), 0);
+        assert_eq!(run(&wiring, &Options { nodes: 24, blocks: 120, rounds: 1, ..options() }).await.unwrap(), 0);
     });
 }
 

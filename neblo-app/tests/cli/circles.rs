@@ -81,6 +81,7 @@ fn only_an_invitation_leads_into_a_closed_network() {
 
 /// The founder's code leads nowhere for a friend elsewhere. So the founder joins with the friend's code.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_founder_can_join_with_the_code_of_somebody_who_could_not_join() {
     let dir = tempdir().unwrap();
     let [founder, friend] = ["founder", "friend"].map(|name| dir.path().join(name));
@@ -295,6 +296,7 @@ fn the_advice_for_a_damaged_identity_leads_back_into_the_circle() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn rows_that_a_circle_has_lost_return_one_by_one() {
     const FILES: usize = 40;
     let dir = tempdir().unwrap();

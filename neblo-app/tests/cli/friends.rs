@@ -39,6 +39,7 @@ fn write(path: &Path, text: &str) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn friends_share_every_day() {
     let mut net = Net::with_config(5, 12, CONFIG);
     let statuses = net.wait_ready(SOON);

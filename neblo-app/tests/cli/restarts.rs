@@ -71,6 +71,7 @@ fn downloads_survive_restarts_and_deaths() {
 
 /// Without `--allow-weak`, a download needs four nodes.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_download_among_four_nodes_waits_for_one_that_left() {
     let mut net = Net::with_config(4, 12, CONFIG);
     let statuses = net.wait_ready(SOON);

@@ -75,6 +75,7 @@ fn a_lone_node_refuses_at_once() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_search_among_sixteen_nodes_does_not_wait_for_its_time_limit() {
     neblo_testing::run(async |net| {
         let dir = tempfile::tempdir().unwrap();

@@ -121,6 +121,7 @@ fn posts_for_later_appear_together_and_in_an_order_that_tells_nothing() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_holder_that_was_off_waits_for_the_next_batch() {
     run(async |net| {
         let mut members = start_with_holder(&net).await;

@@ -46,6 +46,7 @@ fn check_keeper(number: usize, offset: i64) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_keeper_that_has_led_with_its_clock_ahead_serves_again() {
     check_keeper(0, YEAR);
 }
@@ -56,6 +57,7 @@ fn a_keeper_that_has_started_with_its_clock_ahead_serves_again() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_keeper_that_has_started_with_its_clock_behind_serves_again() {
     check_keeper(3, -YEAR);
 }

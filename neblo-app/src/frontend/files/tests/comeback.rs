@@ -28,8 +28,7 @@ fn a_listener_returns_with_its_node_and_a_lost_port_says_that_it_waits() {
         let mut owner = friends.pop().unwrap();
         listen(&owner).await.ready().await.unwrap();
         let request = ExposeRequest { to: "8080".into(), allow_weak: false, pause: None };
-        let port: Address =
-            owner.node().service().tunnels.expose(request).await.unwrap().address.parse().unwrap();
+        let port: Address = owner.node().service().tunnels.expose(request).await.unwrap().address.parse().unwrap();
 
         for were_all_off in [false, true] {
             owner.leave().await;

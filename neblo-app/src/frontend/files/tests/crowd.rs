@@ -222,6 +222,7 @@ fn a_download_keeps_its_bytes_when_a_growing_copy_falls_silent() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_publisher_checks_its_copy_although_a_stream_takes_seconds_to_open() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;
@@ -238,6 +239,7 @@ fn a_publisher_checks_its_copy_although_a_stream_takes_seconds_to_open() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn running_downloads_move_to_a_keeper_that_starts_late() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;
@@ -254,6 +256,7 @@ fn running_downloads_move_to_a_keeper_that_starts_late() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_album_leaves_the_publisher_about_once_behind_another_new_one() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[(PUBLISHER, "upload_rate = \"200 kB/s\"")]).await;

@@ -62,6 +62,7 @@ fn networks_become_one_when_the_application_connects_them() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn lone_nodes_that_meet_one_by_one_can_all_call() {
     run_seeds(1..=8, async |net| {
         let mut all = Vec::new();

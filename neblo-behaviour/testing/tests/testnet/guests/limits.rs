@@ -49,6 +49,7 @@ fn more_nodes_and_nodes_that_gossip_work_within_a_limit() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn peers_that_dial_each_other_at_once_keep_one_connection_under_a_limit() {
     run(async |net| {
         net.configure_binding(|binding| binding.with_max_peers(Some(20)));
@@ -123,6 +124,7 @@ fn a_leader_without_room_for_all_members_sends_some_to_other_subgroups() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_leader_with_a_very_small_limit_keeps_its_place_on_the_ring() {
     run(async |net| {
         let all = start_with_limited_leader(&net, 12, 8).await;

@@ -62,6 +62,7 @@ fn the_overlays_page_has_the_tested_store() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn the_overlays_store_denies_and_loses_no_value_while_nodes_join_and_leave() {
     run_seeds(1..4, async |net| {
         let first = start_with_store(&net, None).await;

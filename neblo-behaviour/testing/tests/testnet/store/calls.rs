@@ -120,6 +120,7 @@ fn shutdown_fails_if_a_full_owner_refuses_the_values() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn nodes_that_leave_together_hand_everything_to_the_last_one() {
     run(async |net| {
         let mut network = Network::start(&net, 10, build_hashed).await;

@@ -93,6 +93,7 @@ fn check_seeds(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_few_seeds_keep_the_contract() {
     check_seeds(1..1 + USUAL_SEEDS as u64);
 }

@@ -30,6 +30,7 @@ fn list_names(hits: &[Value]) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn only_its_link_finds_an_unlisted_file_also_after_a_restart_or_a_change() {
     let mut net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);

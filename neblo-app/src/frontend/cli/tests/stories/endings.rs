@@ -31,6 +31,7 @@ fn take_back(publisher: &Node, friend: &Node, source: &Path, to: &Path, take_bac
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn what_a_user_takes_back_stops_at_once() {
     let net = Net::with_config(5, 75, SLOW);
     net.wait_ready(WITHIN);

@@ -143,6 +143,7 @@ fn the_node_follows_by_itself_and_keeps_the_edits_of_its_user() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_deleted_file_stays_away_until_its_user_asks_for_it() {
     let mut net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
@@ -170,6 +171,7 @@ fn a_deleted_file_stays_away_until_its_user_asks_for_it() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_new_version_during_a_download_reuses_its_data() {
     const SLOW: &str = "join_cost = 0\n[limits]\ndownload_rate = \"2 MiB/s\"\n[paths]\nallow_weak = true\n";
     let net = Net::with_config(4, 12, SLOW);
@@ -201,6 +203,7 @@ fn a_new_version_during_a_download_reuses_its_data() {
 
 /// In the test above, a download may notice the refused file or the end of its version first. Here, no file is refused.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_version_that_ends_before_any_file_is_complete_is_not_found() {
     const SLOW: &str = "join_cost = 0\n[limits]\ndownload_rate = \"1 MiB/s\"\n[paths]\nallow_weak = true\n";
     let net = Net::with_config(4, 12, SLOW);

@@ -193,6 +193,7 @@ fn unpublish_reaches_a_keeper_also_if_it_was_off() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_keeper_fetches_only_the_changed_files_of_a_new_version() {
     let circle = Circle::start(4, "1GB");
     let (stays, before, after) = (bytes(2 << 20, 1), bytes(9_000, 2), bytes(9_000, 3));
