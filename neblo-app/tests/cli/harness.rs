@@ -7,10 +7,13 @@
 mod download;
 #[path = "harness/nested_dir.rs"]
 mod nested_dir;
+#[path = "harness/values.rs"]
+mod values;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,6 +26,8 @@ use serde_json::Value;
 #[allow(unused_imports, reason = "each test uses a part of it")]
 pub(crate) use self::download::{Download, Gap};
 pub(crate) use self::nested_dir::NestedDir;
+#[allow(unused_imports, reason = "each test uses a part of it")]
+pub(crate) use self::values::{Finished, bytes};
 
 /// Time after which a step of a test hangs. It says nothing about speed.
 pub(crate) const HANG_LIMIT: Duration = Duration::from_secs(120);
@@ -59,32 +64,6 @@ pub(crate) fn neblo() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_neblo"));
     command.env_remove("NEBLO_DATA_DIR").env_remove("NEBLO_LOG").stdin(Stdio::null());
     command
-}
-
-/// Result of a finished command.
-#[derive(Debug)]
-pub(crate) struct Finished {
-    pub(crate) code: Option<i32>,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
-
-impl Finished {
-    /// The JSON objects on stdout, one per line.
-    pub(crate) fn json(&self) -> Vec<Value> {
-        let lines = self
-            .stdout
-            .lines()
-            .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in {line:?}\n{self:?}")));
-        lines.collect()
-    }
-
-    /// Panics unless the command ended with this exit code.
-    #[track_caller]
-    pub(crate) fn expect(self, code: i32) -> Self {
-        assert_eq!(self.code, Some(code), "{self:#?}");
-        self
-    }
 }
 
 /// Runs a command, and waits until it ends.
@@ -203,11 +182,20 @@ impl Node {
         self.run(&args).expect(0).json().remove(0)["link"].as_str().unwrap().to_owned()
     }
 
-    /// Output of `status --json`.
+    /// Returns what `status --json` prints, but for `last_crash`. Tests poll it, so it asks the node without starting a process.
     pub(crate) fn status(&self) -> Value {
-        let status = self.run(&["status", "--json"]);
-        assert_eq!(status.code, Some(0), "{status:#?}\nthe node has printed:\n{}", self.stderr());
-        status.json().remove(0)
+        let answer = self.request_status().unwrap_or_else(|error| format!("no answer: {error}"));
+        match answer.split_once("\r\n\r\n") {
+            Some((head, body)) if head.starts_with("HTTP/1.0 200 ") => serde_json::from_str(body).unwrap(),
+            _ => panic!("{answer}\nthe node has printed:\n{}", self.stderr()),
+        }
+    }
+
+    fn request_status(&self) -> std::io::Result<String> {
+        let mut socket = UnixStream::connect(self.data_dir.join("neblo.sock"))?;
+        socket.set_read_timeout(Some(HANG_LIMIT))?;
+        socket.write_all(b"GET /v1/status HTTP/1.0\r\n\r\n")?;
+        std::io::read_to_string(socket)
     }
 
     /// Its process id.
@@ -337,7 +325,6 @@ impl Net {
 
     /// Waits until all nodes are ready, and returns their statuses.
     pub(crate) fn wait_ready(&self, within: Duration) -> Vec<Value> {
-        // Each status starts a process, so stop at the first node that is not ready.
         let ready = |node: &Node| Some(node.status()).filter(|status| status["ready"] == true);
         wait_until(within, "all nodes are ready", || self.nodes.iter().map(ready).collect())
     }
@@ -392,14 +379,6 @@ pub(crate) fn pick_ends(statuses: &[Value]) -> (usize, usize) {
     let publisher = statuses.iter().position(is_member).expect("a member");
     let is_elsewhere = |other: &Value| is_member(other) && subgroup(other) != subgroup(&statuses[publisher]);
     (publisher, statuses.iter().position(is_elsewhere).expect("a member of another subgroup"))
-}
-
-/// Bytes that rarely repeat and differ for each seed.
-pub(crate) fn bytes(len: usize, seed: u32) -> Vec<u8> {
-    // Tests are not optimised, so a loop of their own would take a second for two megabytes.
-    let mut bytes = vec![0; len];
-    blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
-    bytes
 }
 
 /// A running command. Dropping it kills the process.

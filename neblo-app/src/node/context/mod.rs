@@ -33,6 +33,7 @@ use std::sync::Arc;
 use neblo_behaviour::swarm::{Handle, Watcher};
 use neblo_protocol::interface;
 use parking_lot::Mutex;
+use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -96,6 +97,12 @@ impl Context {
             data,
             config,
         })
+    }
+
+    /// Returns a generator for keys, delays and random choices.
+    #[cfg_attr(test, track_caller)]
+    pub(super) fn rng(&self) -> StdRng {
+        self.data.randomness().rng()
     }
 
     pub(super) fn store(&self) -> &Store {

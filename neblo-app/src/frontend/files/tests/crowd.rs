@@ -40,11 +40,11 @@ impl<'a> Circle<'a> {
             let limits = lines.find(|(node, _)| *node == number).map_or("", |(_, line)| line);
             fs::create_dir(&data).unwrap();
             fs::write(data.join("neblo.toml"), format!("join_cost = 0\n[limits]\n{limits}\n")).unwrap();
+            circle.machines.push(net.add_machine());
             let options = match circle.nodes.first() {
                 Some(founder) => Options::from_code(&data, &founder.invite().await.unwrap()),
-                None => Options::new(&data, "crowd").save_circle(),
+                None => Options::new(&data, "crowd").with_seed_of(&circle.machines[number]).save_circle(),
             };
-            circle.machines.push(net.add_machine());
             let options = options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
             circle.nodes.push(join(&circle.machines[number], options).await);
             net.advance(Duration::from_secs(2)).await;
@@ -222,6 +222,7 @@ fn a_download_keeps_its_bytes_when_a_growing_copy_falls_silent() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_publisher_checks_its_copy_although_a_stream_takes_seconds_to_open() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;
@@ -238,6 +239,7 @@ fn a_publisher_checks_its_copy_although_a_stream_takes_seconds_to_open() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn running_downloads_move_to_a_keeper_that_starts_late() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[]).await;
@@ -254,6 +256,7 @@ fn running_downloads_move_to_a_keeper_that_starts_late() {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn an_album_leaves_the_publisher_about_once_behind_another_new_one() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net, &[(PUBLISHER, "upload_rate = \"200 kB/s\"")]).await;
