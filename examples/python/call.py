@@ -6,7 +6,7 @@ import neblo
 
 async def main(address: str, text: str = "hello") -> None:
     node = await neblo.find_node()
-    async with await node.dial(address, pause="all-traffic") as connection:
+    async with await node.dial(address) as connection:
         reader, writer = await connection.open_stream()
         writer.write(text.encode())
         writer.write_eof()

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
-use neblo_host::net::{Connection, ListenOptions, Listener, Pause};
+use neblo_host::net::{Connection, ListenOptions, Listener};
 use neblo_host::{Folder, Host, circle::InviteOptions};
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
 
@@ -36,20 +36,17 @@ async fn run_command(host: &Host, line: &str) -> Result<String, Box<dyn Error>> 
             Ok(host.invite(invitation)?.code.to_string())
         }
         ("serve", "") => {
-            let listener = neblo.listen_with("shout", ListenOptions::waiting(Pause::NewCallers)).await?;
+            let listener = neblo.listen_with("shout", ListenOptions::at_once()).await?;
             let address = listener.address().to_string();
             tokio::spawn(serve(listener));
             Ok(address)
         }
         ("trust", "") => {
             neblo.allow_weak_anonymity().await?;
-            Ok("this runs among fewer than four people now, who can tell what you do".into())
+            Ok("you trust all members so far; below four people, they can tell what you do".into())
         }
         (_, "") => Err("type invite, invite --mine, serve, trust, or ADDRESS TEXT".into()),
-        (address, text) => {
-            let caller = neblo.clone().with_dial_pause(Pause::NewCallers);
-            Ok(call(&caller.dial(&address.parse()?).await?, text).await?)
-        }
+        (address, text) => Ok(call(&neblo.dial(&address.parse()?).await?, text).await?),
     }
 }
 
@@ -82,9 +79,7 @@ async fn main() -> Result<(), String> {
 fn a_call_outlives_a_relay() {
     neblo_testing::run(async |net| {
         let nodes = net.start_nodes(8).await;
-        let options = ListenOptions::waiting(Pause::NewCallers);
-        let listener = nodes[0].handle().listen_with("shout", options).await.unwrap();
-        listener.ready().await.unwrap();
+        let listener = nodes[0].handle().listen("shout").await.unwrap();
         let connection = nodes[1].handle().dial(listener.address()).await.unwrap();
         tokio::spawn(serve(listener));
         assert_eq!(call(&connection, "before").await.unwrap(), "BEFORE");

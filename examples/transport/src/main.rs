@@ -7,7 +7,7 @@ use futures::{StreamExt, future::select_all};
 use libp2p::gossipsub::{self, Event as Gossip, IdentTopic, MessageAuthenticity::RandomAuthor, ValidationMode};
 use libp2p::{StreamProtocol, Swarm, SwarmBuilder, swarm::NetworkBehaviour, swarm::SwarmEvent};
 use libp2p_request_response::{self as rr, Event::Message, Message::Request, Message::Response};
-use neblo_behaviour::{Handle, net::Pause, net::Transport, net::discovery, net::discovery::Event::Discovered};
+use neblo_behaviour::{Handle, net::Transport, net::discovery, net::discovery::Event::Discovered};
 
 #[derive(NetworkBehaviour)]
 struct Stock {
@@ -22,11 +22,10 @@ fn create_swarm(neblo: &Handle) -> Result<Swarm<Stock>> {
     let config = gossipsub::ConfigBuilder::default().validation_mode(ValidationMode::Permissive).build()?;
     let mut gossip: gossipsub::Behaviour = gossipsub::Behaviour::new(RandomAuthor, config).map_err(Error::msg)?;
     gossip.subscribe(&IdentTopic::new("news"))?;
-    let neblo = &neblo.clone().with_dial_pause(Pause::NewCallers);
     let discover = |own_id| discovery::Behaviour::new(neblo, "shout", own_id);
     let mut swarm = SwarmBuilder::with_new_identity()
         .with_tokio()
-        .with_other_transport(|key| Transport::new(neblo, key).map(|it| it.with_pause(Pause::NewCallers)))?
+        .with_other_transport(|key| Transport::new(neblo, key))?
         .with_behaviour(|key| Ok(Stock { found: discover(key.public().to_peer_id())?, calls, gossip }))?
         .build();
     swarm.listen_on("/unix/shout.neblo".parse()?)?;

@@ -6,11 +6,10 @@ use http_body_util::BodyExt;
 use hyper::server::conn::http1;
 use hyper_util::{client::legacy::Client, rt::TokioExecutor, rt::TokioIo, service::TowerToHyperService};
 use neblo_behaviour::Handle;
-use neblo_behaviour::net::{Address, Connector, ListenOptions, Pause};
+use neblo_behaviour::net::{Address, Connector};
 
 async fn serve(neblo: &Handle, site: Router) -> Result<Address> {
-    let mut listener = neblo.listen_with("site", ListenOptions::waiting(Pause::NewCallers)).await?;
-    listener.ready().await?;
+    let mut listener = neblo.listen("site").await?;
     let (address, mut server) = (listener.address().clone(), http1::Builder::new());
     // `axum::serve` takes the listener too. But it sends this computer's clock, by which a member can recognise it.
     server.auto_date_header(false);
@@ -24,7 +23,6 @@ async fn serve(neblo: &Handle, site: Router) -> Result<Address> {
 }
 
 fn create_client(neblo: &Handle) -> Client<Connector, Body> {
-    let neblo = &neblo.clone().with_dial_pause(Pause::NewCallers);
     Client::builder(TokioExecutor::new()).build(Connector::new(neblo)) // in place of `build_http`
 }
 

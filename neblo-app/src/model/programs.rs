@@ -16,7 +16,7 @@ pub(crate) struct Framework {
 #[derive(Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct StatesRequest {
-    /// Continue among fewer than four people. A token cannot ask for that.
+    /// Continue among fewer than four people, while only those are online whom the node knows now. A token cannot ask for that.
     #[serde(default)]
     pub(crate) allow_weak: bool,
 }
@@ -41,11 +41,14 @@ pub(crate) struct StateEvent {
 pub(crate) struct DialRequest {
     /// The address of a listener, or the link of an exposed port.
     pub(crate) address: String,
-    /// With `new-callers`, it opens no new stream among fewer than four people. The default is `never`. With a token, it is `new-callers`, and `never` is refused.
+    /// The default is `auto`: among fewer than four people, it opens no new stream without consent. A token cannot choose `never`.
     pub(crate) pause: Option<Pause>,
+    /// Let the pause `auto` hold up open streams too.
+    #[serde(default)]
+    pub(crate) pauses_open_streams: bool,
     /// The time for which a connection waits for another path. The default is 15 minutes.
     pub(crate) resume_timeout_ms: Option<u32>,
-    /// Continue among fewer than four people. A token cannot ask for that.
+    /// Continue among fewer than four people, while only those are online whom the node knows now. A token cannot ask for that.
     #[serde(default)]
     pub(crate) allow_weak: bool,
 }
@@ -63,7 +66,7 @@ pub(crate) enum ConnectionEvent {
     Broken,
 }
 
-/// Starts a waiting listener.
+/// Starts a listener at once, however few are online.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ListenRequest {
@@ -72,11 +75,11 @@ pub(crate) struct ListenRequest {
     /// Hide the name, and let only those connect who have the address.
     #[serde(default)]
     pub(crate) unlisted: bool,
-    /// `new-callers`, which is the default, or `all-traffic`.
+    /// `auto`, which is the default, `new-callers` or `all-traffic`.
     pub(crate) pause: Option<Pause>,
     /// The time for which a connection waits for another path. The default is 15 minutes.
     pub(crate) resume_timeout_ms: Option<u32>,
-    /// Continue among fewer than four people. A token cannot ask for that.
+    /// Continue among fewer than four people, while only those are online whom the node knows now. A token cannot ask for that.
     #[serde(default)]
     pub(crate) allow_weak: bool,
 }
@@ -179,7 +182,7 @@ pub(crate) struct PostRequest {
     /// Let it appear with the next batch.
     #[serde(default)]
     pub(crate) later: bool,
-    /// Continue among fewer than four people. A token cannot ask for that.
+    /// Continue among fewer than four people, while only those are online whom the node knows now. A token cannot ask for that.
     #[serde(default)]
     pub(crate) allow_weak: bool,
 }
@@ -206,7 +209,7 @@ pub(crate) struct WithdrawRequest {
     /// Withdraw it with the next batch.
     #[serde(default)]
     pub(crate) later: bool,
-    /// Continue among fewer than four people. A token cannot ask for that.
+    /// Continue among fewer than four people, while only those are online whom the node knows now. A token cannot ask for that.
     #[serde(default)]
     pub(crate) allow_weak: bool,
 }

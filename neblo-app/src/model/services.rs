@@ -54,19 +54,28 @@ pub struct ExposeRequest {
     pub allow_weak: bool,
 }
 
-/// How a service or caller pauses while fewer than four people are online. It never pauses if its user allows weak anonymity.
+/// How a service or caller pauses while fewer than four people are online.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "commands", derive(clap::ValueEnum))]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Pause {
-    /// Go on however few are online
+    /// Begin no new connection, unless you trust all who are online
     #[default]
-    Never,
-    /// Begin no new connection; open ones go on
+    Auto,
+    /// Begin no new connection, whomever you trust; open ones go on
     NewCallers,
     /// Pause open connections too, for up to 15 minutes
     AllTraffic,
+    /// Go on however few are online, who can then tell that it is you
+    Never,
+}
+
+impl Pause {
+    /// Returns whether it is a pause that no consent lifts.
+    pub(crate) fn is_chosen(self) -> bool {
+        matches!(self, Self::NewCallers | Self::AllTraffic)
+    }
 }
 
 /// All options for exposing a local address.
@@ -78,7 +87,7 @@ pub(crate) struct ExposeOptions {
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub(crate) allow_weak: bool,
-    /// Without it, an exposed address keeps its choice, and a new one never pauses.
+    /// Without it, an exposed address keeps its choice, and a new one has `auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
 }
@@ -103,7 +112,7 @@ pub(crate) struct ListedExposure {
     pub(crate) host: String,
     #[serde(default)]
     pub(crate) pause: Pause,
-    /// Whether its user has agreed to serve among fewer than four. It does not pause then.
+    /// Whether its user has agreed to serve among those who are online. That lifts only the pause `auto`.
     #[serde(default)]
     pub(crate) allows_weak: bool,
 }
@@ -166,7 +175,7 @@ pub(crate) struct ConnectOptions {
     /// Take a single connection. The answer ends with it, and with an error if it broke.
     #[serde(default)]
     pub(crate) once: bool,
-    /// The default is `never`.
+    /// The default is `auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
 }

@@ -72,6 +72,9 @@ pub(crate) struct CommandStatus {
     pub(crate) circle: Option<super::Circle>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) allows_weak: Option<bool>,
+    /// Number of other computers that the user's consent names. It holds only while no other one is online.
+    #[serde(default)]
+    pub(crate) trusted_computers: usize,
     /// Number of publications, downloads, ports and posts for which a command's consent to weak anonymity still holds.
     #[serde(default)]
     pub(crate) saved_consents: usize,

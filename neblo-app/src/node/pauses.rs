@@ -3,26 +3,33 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use neblo_behaviour::{Clock, Failure, Handle, net};
+use neblo_behaviour::net::{self, layers::PauseRule};
+use neblo_behaviour::{Clock, Failure, swarm::Watcher};
 
-use crate::model::Pause;
+use crate::{
+    model::Pause,
+    problem::{Code, NodeProblem},
+};
 
 /// Time after which a paused caller learns why it gets no stream. A member that only restarts is back sooner.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(10);
 
-pub(super) fn convert_pause(pause: Pause) -> Option<net::Pause> {
+pub(super) fn convert_pause(pause: Pause) -> PauseRule {
     match pause {
-        Pause::Never => None,
-        Pause::NewCallers => Some(net::Pause::NewCallers),
-        Pause::AllTraffic => Some(net::Pause::AllTraffic),
+        Pause::Auto => PauseRule::default(),
+        Pause::Never => PauseRule::Never,
+        Pause::NewCallers => PauseRule::Chosen(net::Pause::NewCallers),
+        Pause::AllTraffic => PauseRule::Chosen(net::Pause::AllTraffic),
     }
 }
 
-pub(super) fn set_dial_pause(handle: Handle, pause: Pause) -> Handle {
-    match convert_pause(pause) {
-        Some(pause) => handle.with_dial_pause(pause),
-        None => handle,
+/// Fails if the user has chosen a pause that holds now. A consent would not help then. `what` is as in "cannot connect".
+pub(super) fn check_chosen_pause(watcher: &Watcher, what: &str, pause: Pause) -> Result<(), NodeProblem> {
+    if !pause.is_chosen() || !watcher.has_too_few() {
+        return Ok(());
     }
+    let message = format!("cannot {what}: fewer than 4 are online, and you have chosen a pause for that");
+    Err(NodeProblem::new(Code::Unreachable, message).advise("wait for more friends, or choose the pause auto"))
 }
 
 /// Waits for a stream of this connection. Fails with the reason if a pause holds it up.

@@ -68,8 +68,12 @@ impl Circle {
 
     /// Adds a member that runs in this process.
     async fn embed(&self) -> Host {
+        self.embed_with(&self.invite()).await
+    }
+
+    async fn embed_with(&self, code: &str) -> Host {
         let builder = Host::builder(Folder::open(self.dir.path().join("embedded")).unwrap()).unwrap();
-        let builder = builder.accept(&self.invite().parse().unwrap()).unwrap();
+        let builder = builder.accept(&code.parse().unwrap()).unwrap();
         let host = builder.with_listen([LISTEN.parse().unwrap()]).start().await.unwrap();
         host.join(|| ()).await.unwrap();
         host

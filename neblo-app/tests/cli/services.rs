@@ -54,22 +54,23 @@ fn expose_and_connect_need_no_options_among_four_nodes() {
 }
 
 #[test]
-fn an_exposed_port_warns_that_it_answers_among_few_and_a_saved_pause_prevents_that() {
+fn an_exposed_port_keeps_its_chosen_pause_after_a_restart_and_no_consent_lifts_it() {
     let mut net = Net::with_config(4, 75, CONFIG);
     net.wait_ready(WITHIN);
     let port = start_echo();
     let plain = net.nodes[1].run(&["expose", &port]).expect(0);
-    assert!(plain.stderr.contains("--pause prevents"), "{}", plain.stderr);
     net.nodes[1].run(&["expose", &port, "--pause"]).expect(0);
     net.nodes[1].kill();
     net.restart(1);
     net.wait_ready(WITHIN);
-    let again = net.nodes[1].run(&["expose", &port]).expect(0);
-    assert!(again.stdout == plain.stdout && !again.stderr.contains("--pause prevents"), "{again:?}");
+    let again = net.nodes[1].run(&["expose", &port, "--allow-weak"]).expect(0);
+    assert_eq!(again.stdout, plain.stdout);
 
     let is_offered = |net: &Net| net.nodes[1].run(&["list", "--json"]).expect(0).json()[0]["offered"] == true;
     net.nodes[3].kill();
     wait_until(WITHIN, "it pauses", || (!is_offered(&net)).then_some(()));
+    let refused = net.nodes[1].run(&["expose", &port, "--allow-weak"]);
+    assert!(refused.stderr.contains("you have chosen a pause"), "{refused:?}");
     net.restart(3);
     wait_until(WITHIN, "it goes on", || is_offered(&net).then_some(()));
     assert_eq!(Connected::start(&net.nodes[2], plain.stdout.trim()).ask(b"hello").unwrap(), b"hello");

@@ -109,7 +109,7 @@ impl Author {
             Err(_) if attempts.published.exits > 0 => Err(Failure::NotPublished),
             Err(_) => match attempts.failure {
                 Some(failure) => Err(failure),
-                None => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
+                None => Err(self.handle.explain_timeout(self.handle.allows_weak()).await),
             },
         }
     }

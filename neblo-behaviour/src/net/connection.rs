@@ -68,8 +68,8 @@ impl Connection {
         Self { control, driver, incoming: Arc::new(incoming.into()), status, outcome, gate: None }
     }
 
-    pub(super) fn with_gate(self, gate: Option<CallerGate>) -> Self {
-        Self { gate, ..self }
+    pub(super) fn with_gate(self, gate: CallerGate) -> Self {
+        Self { gate: Some(gate), ..self }
     }
 
     /// Opens a stream. That takes no round trip, so you can write at once.
@@ -149,7 +149,7 @@ impl Connection {
         *self.control.stats.lock()
     }
 
-    /// Returns why this caller [pauses](crate::Handle::with_dial_pause), if it does now.
+    /// Returns why this caller [pauses](super::Pause), if it does now.
     pub fn find_pause_reason(&self) -> Option<Failure> {
         self.gate.as_ref()?.find_reason()
     }

@@ -28,9 +28,8 @@ type Dial = Shared<BoxFuture<'static, Result<Connection, Failure>>>;
 ///
 /// ```no_run
 /// # use hyper_util::{client::legacy::Client, rt::TokioExecutor};
-/// # use neblo_behaviour::{Handle, net::{Address, Connector, Pause}};
+/// # use neblo_behaviour::{Handle, net::{Address, Connector}};
 /// # async fn example(neblo: Handle, address: Address) -> Result<(), Box<dyn std::error::Error>> {
-/// let neblo = neblo.with_dial_pause(Pause::NewCallers);
 /// let client: Client<_, String> = Client::builder(TokioExecutor::new()).build(Connector::new(&neblo));
 /// let response = client.get(format!("http://{address}/").parse()?).await?;
 /// # Ok(())

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::io;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, select, select_ok};
@@ -19,7 +18,6 @@ use super::resumable::StreamSupply;
 use super::start::start_resumable;
 use crate::protocol::backoff::Backoff;
 use crate::protocol::interface::{Failure, Hit, Refusal};
-use crate::swarm::handle::DialPause;
 use crate::swarm::{AnonymousStream, Handle};
 
 /// Time limit for the listener's answer, and for one attempt to resume. It is that of opening a stream.
@@ -30,9 +28,6 @@ const MAX_GREETINGS: u32 = 3;
 const SEARCH_AFTER: Duration = Duration::from_millis(500);
 /// Pauses between attempts to resume. Each attempt may ask all leaders, and the other node may sleep.
 const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(8) };
-
-/// Returns the handle for the next attempt. A user may change its choice of anonymity while a connection lasts.
-type ProvideHandle = Arc<dyn Fn() -> Handle + Send + Sync>;
 
 #[derive(Clone)]
 enum Target {
@@ -46,7 +41,7 @@ enum Target {
 
 /// Opens one connection, and resumes it.
 pub struct Dialer {
-    handle: ProvideHandle,
+    handle: Handle,
     target: Target,
     password: Password,
 }
@@ -58,17 +53,17 @@ impl fmt::Debug for Dialer {
 }
 
 impl Dialer {
-    pub(crate) fn for_address(handle: ProvideHandle, address: &Address) -> Self {
+    pub(crate) fn for_address(handle: Handle, address: &Address) -> Self {
         let target = Target::Key { key: address.key(), query: address.tag() };
         Self { handle, target, password: address.password() }
     }
 
-    pub(crate) fn for_name(handle: ProvideHandle, name: &str) -> Self {
+    pub(crate) fn for_name(handle: Handle, name: &str) -> Self {
         Self { handle, target: Target::Name(name.to_owned()), password: Password::default() }
     }
 
     /// Dials a port of `neblo expose`. `query` finds its publication.
-    pub fn for_exposed_port(handle: ProvideHandle, address: &Address, query: Vec<u8>) -> Self {
+    pub fn for_exposed_port(handle: Handle, address: &Address, query: Vec<u8>) -> Self {
         let target = Target::Key { key: address.key(), query };
         Self { handle, target, password: address.password() }
     }
@@ -79,14 +74,23 @@ impl Dialer {
     ///
     /// The same as for [`Handle::dial`].
     pub async fn dial(mut self) -> Result<Connection, Failure> {
-        let handle = (self.handle)();
+        let handle = self.handle.clone();
         let (clock, began) = (handle.clock(), handle.clock().now());
         let time_left = || handle.deadline.saturating_sub(clock.elapsed(began));
-        let pauses_traffic = handle.dial_pause == Some(DialPause::AllTraffic);
+        let gate = CallerGate::start(&handle).await?;
         for _ in 0..MAX_GREETINGS {
+            // The search waits for four people by itself, unless the user has agreed to fewer.
+            if gate.is_chosen() && clock.timeout(time_left(), gate.wait_until_open()).await.is_err() {
+                return Err(gate.find_reason().unwrap_or(Failure::TimedOut));
+            }
             let (mut stream, can_resume, hit) = self.search(&handle.clone().with_deadline(time_left())).await?;
             if !can_resume {
                 return Err(Failure::StreamRefused(Refusal::Protocol));
+            }
+            if gate.is_chosen()
+                && let Some(reason) = gate.find_reason()
+            {
+                return Err(reason);
             }
             let greeting = async {
                 self.greet(&mut stream, None).await?;
@@ -99,8 +103,7 @@ impl Dialer {
                         self.target = Target::Key { key: hit.key, query: hit.payload.to_vec() };
                     }
                     let key = hit.key;
-                    let gate = CallerGate::start(&handle);
-                    let traffic_gate = gate.clone().filter(|_| pauses_traffic);
+                    let traffic_gate = Some(gate.clone()).filter(CallerGate::pauses_all_traffic);
                     let supply = |supply| self.supply_streams(supply, token, hit, traffic_gate).boxed();
                     return Ok(start_resumable(&handle, key, Mode::Client, stream, supply).with_gate(gate));
                 }
@@ -148,7 +151,7 @@ impl Dialer {
 
     /// Replaces each stream that is cut. `hit` says where the listener was last.
     async fn keep_resuming(&self, mut supply: StreamSupply<AnonymousStream>, token: &ResumeToken, hit: &mut Hit) {
-        let clock = (self.handle)().clock().clone();
+        let clock = self.handle.clock();
         while supply.wait_for_cut().await {
             let began = clock.now();
             let Some(stream) = self.resume(token, hit).await else { return };
@@ -160,7 +163,7 @@ impl Dialer {
     /// Opens another stream. Returns `None` if the connection cannot go on.
     async fn resume(&self, token: &ResumeToken, hit: &mut Hit) -> Option<AnonymousStream> {
         for failures in 0.. {
-            let handle = (self.handle)().with_deadline(ATTEMPT_TIMEOUT);
+            let handle = self.handle.clone().with_deadline(ATTEMPT_TIMEOUT);
             match self.reopen(&handle, hit).await {
                 Ok((_, false, _)) | Err(Failure::Closed) => break,
                 Ok((mut stream, true, found)) => {
@@ -183,7 +186,7 @@ impl Dialer {
 
     /// Opens a stream to the place where the listener was. If that takes long, it also searches.
     async fn reopen(&self, handle: &Handle, hit: &Hit) -> Result<(AnonymousStream, bool, Hit), Failure> {
-        let again = handle.connect_early(hit, handle.allow_weak, EARLY);
+        let again = handle.connect_early(hit, handle.allows_weak(), EARLY);
         let again = again.map_ok(|(stream, can_resume)| (stream, can_resume, hit.clone()));
         let search = handle.clock().sleep(SEARCH_AFTER).then(|()| self.search(handle));
         select_ok([again.boxed(), search.boxed()]).await.map(|(opened, _)| opened)

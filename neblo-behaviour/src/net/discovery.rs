@@ -2,12 +2,12 @@
 //!
 //! ```no_run
 //! use libp2p::SwarmBuilder;
-//! use neblo_behaviour::net::{Pause, Transport, discovery};
+//! use neblo_behaviour::net::{Transport, discovery};
 //!
 //! # fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
 //! let mut swarm = SwarmBuilder::with_new_identity()
 //!     .with_tokio()
-//!     .with_other_transport(|key| Transport::new(&neblo, key).map(|it| it.with_pause(Pause::NewCallers)))?
+//!     .with_other_transport(|key| Transport::new(&neblo, key))?
 //!     .with_behaviour(|key| Ok(discovery::Behaviour::new(&neblo, "chat", key.public().to_peer_id())?))?
 //!     .build();
 //! swarm.listen_on("/unix/chat.neblo".parse()?)?;
@@ -42,9 +42,10 @@ use libp2p_swarm::{ConnectionDenied, ConnectionId, DialError, FromSwarm, Network
 
 use self::exchange::{Instance, MAX_ADDRESSES};
 use self::table::Table;
-use super::{Address, ListenOptions, Listener, ListenerEvent, Listeners, Pause, Stream};
+use super::{Address, ListenOptions, Listener, ListenerEvent, Listeners, Stream};
 use crate::Failure;
 use crate::swarm::clock::Sleep;
+use crate::swarm::crowd::{Pause, PauseRule};
 use crate::swarm::{Handle, State, States};
 
 /// Most exchanges at once in each direction. Further ones wait.
@@ -65,7 +66,7 @@ pub enum Event {
 /// Finds the swarms that use the same name, and lets them find this one.
 ///
 /// It gives their addresses to the swarm's dials. It confirms this swarm's own addresses as external, so Kademlia serves by itself. It
-/// pauses while fewer than four people are online, like a [waiting](ListenOptions::waiting) listener.
+/// [pauses](Pause) while fewer than four people are online.
 pub struct Behaviour {
     handle: Handle,
     own: Instance,
@@ -98,7 +99,8 @@ impl Behaviour {
     /// - [`NoCatalogue`](Failure::NoCatalogue): the network has the paper's paths.
     pub fn new(neblo: &Handle, name: &str, peer: PeerId) -> Result<Self, Failure> {
         let name = format!("libp2p/{name}");
-        let listener = neblo.listen_at_once(&name, ListenOptions::waiting(Pause::AllTraffic))?;
+        let options = ListenOptions::default().with_pause_rule(PauseRule::UnlessTrusted(Pause::AllTraffic));
+        let listener = neblo.listen_at_once(&name, options)?;
         let own = Instance { listener: listener.address().clone(), peer, addresses: Vec::new() };
         let accept = async |mut listener: Listener| Some((listener.accept_stream().await.ok()?, listener));
         Ok(Self {

@@ -1,12 +1,12 @@
 //! Listens for anonymous connections, and dials them.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners, Pause};
 use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
-use crate::swarm::handle::{DialPause, NO_EXPIRY, check_name};
+use crate::swarm::crowd::PauseRule;
+use crate::swarm::handle::{NO_EXPIRY, check_name};
 
 /// # Connections
 ///
@@ -17,8 +17,7 @@ impl Handle {
     /// The [address](Listener::address) follows from the name and the node's identity, so it stays the same after a restart. Every member
     /// can read the name and dial it. [`listen_with`](Self::listen_with) can keep it unlisted.
     ///
-    /// **It goes on answering when fewer than four people remain,** and a caller can then tell who you are. It only warns in the log. A
-    /// [waiting](ListenOptions::waiting) listener pauses instead.
+    /// It [pauses](Pause) while fewer than four people are online: it takes no new caller, who could then tell who you are.
     ///
     /// # Errors
     ///
@@ -28,7 +27,7 @@ impl Handle {
         self.listen_with(name, ListenOptions::default()).await
     }
 
-    /// Listens like [`listen`](Self::listen), with options. A [waiting](ListenOptions::waiting) listener returns at once.
+    /// Listens like [`listen`](Self::listen), with options. One of them lets it return [at once](ListenOptions::at_once).
     ///
     /// No listener waits for a random time. If the circle does not list it yet, members see it appear, and see who has just joined.
     ///
@@ -36,7 +35,7 @@ impl Handle {
     ///
     /// The same as for [`listen`](Self::listen).
     pub async fn listen_with(&self, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
-        if options.pause.is_some() {
+        if options.returns_at_once {
             return self.listen_at_once(name, options);
         }
         let (listener, announcement) = self.bind_listener(name, options)?;
@@ -72,8 +71,7 @@ impl Handle {
     ///
     /// The call waits until this node is [`ready`](Self::ready), and retries when a path breaks.
     ///
-    /// **The connection goes on when fewer than four people remain,** and the listener can then tell who you are.
-    /// [`with_dial_pause`](Self::with_dial_pause) prevents that.
+    /// The connection [pauses](Pause) while fewer than four people are online: it opens no new stream.
     ///
     /// # Errors
     ///
@@ -81,7 +79,7 @@ impl Handle {
     /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](crate::swarm::Refusal::Full): the listener or a relay has no room.
     /// - All failures of [`open`](Self::open).
     pub async fn dial(&self, address: &Address) -> Result<Connection, Failure> {
-        Dialer::for_address(self.provide(), address).dial().await
+        Dialer::for_address(self.clone(), address).dial().await
     }
 
     /// Opens a connection to a listener with this name. **Anybody may listen under any name,** so prefer [`dial`](Self::dial).
@@ -90,7 +88,7 @@ impl Handle {
     ///
     /// The same as for [`dial`](Self::dial).
     pub async fn dial_name(&self, name: &str) -> Result<Connection, Failure> {
-        Dialer::for_name(self.provide(), name).dial().await
+        Dialer::for_name(self.clone(), name).dial().await
     }
 
     /// Watches all listeners of a name: first those that are listed now, and then each change. Watching sends no name to anybody.
@@ -123,20 +121,18 @@ impl Handle {
         self
     }
 
-    /// Returns a handle whose dialled connections [pause](Pause) while fewer than four people are online.
+    /// Returns a handle whose dialled connections [pause](Pause) in this way below four people, whatever the user has agreed to.
     ///
     /// It also holds for the dials of its transports and connectors. [`Connection::find_pause_reason`] tells you when one pauses.
     #[must_use]
-    pub fn with_dial_pause(mut self, pause: Pause) -> Self {
-        self.dial_pause = Some(match pause {
-            Pause::NewCallers => DialPause::NewStreams,
-            Pause::AllTraffic => DialPause::AllTraffic,
-        });
-        self
+    pub fn with_dial_pause(self, pause: Pause) -> Self {
+        self.with_dial_pause_rule(PauseRule::Chosen(pause))
     }
 
-    fn provide(&self) -> Arc<dyn Fn() -> Self + Send + Sync> {
-        let handle = self.clone();
-        Arc::new(move || handle.clone())
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_dial_pause_rule(mut self, pause: PauseRule) -> Self {
+        self.dial_pause = pause;
+        self
     }
 }

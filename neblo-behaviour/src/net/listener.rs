@@ -13,12 +13,13 @@ use tokio::sync::mpsc;
 
 use super::address::Address;
 use super::connection::Connection;
-use super::pause::Pause;
+use super::pause::Policy;
 use super::port::Port;
 use super::stream::Stream;
 use crate::protocol::interface::{Announcement, Failure};
 use crate::swarm::Handle;
 use crate::swarm::Offer;
+use crate::swarm::crowd::{Pause, PauseRule};
 
 /// The default limit on connections. Relays have room for all, even if each crosses one link five times.
 const MAX_CONNECTIONS: u16 = 200;
@@ -31,13 +32,19 @@ pub struct ListenOptions {
     pub(crate) is_unlisted: bool,
     pub(crate) seed: Option<[u8; 32]>,
     max_connections: u16,
-    /// A listener that pauses also waits.
-    pub(super) pause: Option<Pause>,
+    pause: PauseRule,
+    pub(super) returns_at_once: bool,
 }
 
 impl Default for ListenOptions {
     fn default() -> Self {
-        Self { is_unlisted: false, seed: None, max_connections: MAX_CONNECTIONS, pause: None }
+        Self {
+            is_unlisted: false,
+            seed: None,
+            max_connections: MAX_CONNECTIONS,
+            pause: PauseRule::default(),
+            returns_at_once: false,
+        }
     }
 }
 
@@ -48,12 +55,22 @@ impl fmt::Debug for ListenOptions {
 }
 
 impl ListenOptions {
-    /// Returns the options of a *waiting* listener. Take them unless your callers must be answered among any number of people.
+    /// Returns the options of a listener that starts at once, however few are online. So a service can start at boot.
     ///
-    /// [`listen_with`](Handle::listen_with) then returns at once, so a service can start at boot. The listener has its address, and waits
-    /// for four people. It [pauses](Pause) whenever fewer are online. [`Listener::ready`] tells you when others can dial.
+    /// It has its address, and waits for four people. [`Listener::ready`] tells you when others can dial.
+    pub fn at_once() -> Self {
+        Self { returns_at_once: true, ..Self::default() }
+    }
+
+    /// Returns the same as [`at_once`](Self::at_once), with a [pause](Pause) that no consent lifts.
     pub fn waiting(pause: Pause) -> Self {
-        Self { pause: Some(pause), ..Self::default() }
+        Self::at_once().with_pause_rule(PauseRule::Chosen(pause))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pause_rule(self, pause: PauseRule) -> Self {
+        Self { pause, ..self }
     }
 
     /// Hides the name, and lets only those connect who have the address. Members still see that some service is online.
@@ -106,9 +123,9 @@ impl Listener {
         address: Address,
         options: ListenOptions,
     ) -> Result<Self, Failure> {
-        let listener = Self::bind_port(handle, announcement, address, options.max_connections)?;
-        listener.port.set_pause(options.pause);
-        Ok(listener)
+        let (sender, backlog) = mpsc::channel(options.max_connections.into());
+        let port = Port::bind(handle, announcement, address, sender, Policy::new(handle, options.pause))?;
+        Ok(Self { port, backlog, streams: Mutex::default() })
     }
 
     /// Listens for `neblo connect`. The caller offers the publication.
@@ -117,26 +134,20 @@ impl Listener {
     ///
     /// The same as for [`Handle::incoming_to`].
     #[doc(hidden)]
-    pub fn for_exposed_port(handle: &Handle, announcement: &Announcement, address: Address) -> Result<Self, Failure> {
-        Self::bind_port(handle, announcement, address, MAX_CONNECTIONS)
-    }
-
-    fn bind_port(
+    pub fn for_exposed_port(
         handle: &Handle,
         announcement: &Announcement,
         address: Address,
-        max_connections: u16,
+        pause: PauseRule,
     ) -> Result<Self, Failure> {
-        let (sender, backlog) = mpsc::channel(max_connections.into());
-        let port = Port::bind(handle, announcement, address, sender)?;
-        Ok(Self { port, backlog, streams: Mutex::default() })
+        Self::bind(handle, announcement, address, ListenOptions::default().with_pause_rule(pause))
     }
 
-    /// Returns a function that changes the pause of an exposed port.
+    /// Returns a function that gives an exposed port another pause, and the consent of another handle.
     #[doc(hidden)]
-    pub fn control_pause(&self) -> impl Fn(Option<Pause>) + Send + Sync + use<> {
+    pub fn control_pause(&self) -> impl Fn(&Handle, PauseRule) + Send + Sync + use<> {
         let port = Arc::downgrade(&self.port);
-        move |pause| port.upgrade().iter().for_each(|port| port.set_pause(pause))
+        move |handle, pause| port.upgrade().iter().for_each(|port| port.set_policy(Policy::new(handle, pause)))
     }
 
     /// Returns a function that tells whether an exposed port pauses now.
@@ -155,7 +166,7 @@ impl Listener {
         self.port.address()
     }
 
-    /// Waits until others can dial a [waiting](ListenOptions::waiting) listener. It has no deadline. [`Handle::states`] says what is missing.
+    /// Waits until others can dial it, for example after a start [at once](ListenOptions::at_once). It has no deadline. [`Handle::states`] says what is missing.
     ///
     /// # Errors
     ///

@@ -5,14 +5,12 @@
 //!
 //! ```
 //! use futures::{AsyncReadExt, AsyncWriteExt};
-//! use neblo_behaviour::net::{ListenOptions, Pause};
 //!
 //! # neblo_testing::run(async |net| -> std::io::Result<()> {
 //! # let nodes = net.start_nodes(4).await;
 //! # let (server, client) = (nodes[0].handle(), nodes[1].handle());
-//! let mut listener = server.listen_with("echo", ListenOptions::waiting(Pause::NewCallers)).await?;
-//! listener.ready().await?;
-//! let connection = client.clone().with_dial_pause(Pause::NewCallers).dial(listener.address()).await?;
+//! let mut listener = server.listen("echo").await?;
+//! let connection = client.dial(listener.address()).await?;
 //!
 //! let mut request = connection.open_stream().await?;
 //! request.write_all(b"hello").await?;
@@ -84,10 +82,10 @@ pub use self::connection::Connection;
 pub use self::connector::Connector;
 pub use self::listener::{ListenOptions, Listener};
 pub use self::listeners::{ListenerEvent, Listeners};
-pub use self::pause::Pause;
 pub use self::stats::ConnectionStats;
 pub use self::stream::Stream;
 pub use self::transport::Transport;
+pub use crate::swarm::crowd::Pause;
 
 pub(crate) use self::dialer::Dialer;
 
@@ -99,4 +97,5 @@ pub mod layers {
     pub use super::driver::Driver;
     pub use super::greeting::{EARLY, ResumeToken, check_password, read_token, send_password, send_token};
     pub use super::resumable::{RESUME_TIMEOUT, ResumableStream, StreamState, StreamSupply};
+    pub use crate::swarm::crowd::PauseRule;
 }

@@ -21,10 +21,11 @@ use super::address::Address;
 use super::connection::Connection;
 use super::control::Control;
 use super::greeting::{Message, Password, ResumeToken, check_password, read_token, send_token};
-use super::pause::{Pause, PauseWatch, Policy};
+use super::pause::{PauseWatch, Policy};
 use super::resumable::StreamSupply;
 use super::start::start_resumable;
 use crate::protocol::interface::{Announcement, Failure, PublicationId};
+use crate::swarm::crowd::Pause;
 use crate::swarm::open_connections::{Close, CloseOrder};
 use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};
@@ -113,6 +114,7 @@ impl Port {
         announcement: &Announcement,
         address: Address,
         backlog: mpsc::Sender<Connection>,
+        policy: Policy,
     ) -> Result<Arc<Self>, Failure> {
         let (mut ports, id) = (handle.shared.ports.lock(), announcement.id());
         ports.retain(|_, port| port.strong_count() > 0);
@@ -125,16 +127,16 @@ impl Port {
                     address,
                     announcement: announcement.clone(),
                     id,
-                    policy: watch::Sender::default(),
+                    policy: watch::Sender::new(policy.clone()),
                     paused: watch::Sender::default(),
                     incoming,
                     state: Mutex::default(),
                     _running: running,
                 });
-                let changes =
-                    PauseWatch::new(handle.clone().with_weak_anonymity(false).states(), port.policy.subscribe());
+                handle.set_has_listener(id, true);
+                let pausing = follow_pauses(Arc::downgrade(&port), handle.clone(), port.policy.subscribe());
                 handle.shared.spawn(greet_callers(BacklogGuard(Arc::downgrade(&port)), stopped).boxed());
-                handle.shared.spawn(follow_pauses(Arc::downgrade(&port), changes).boxed());
+                handle.shared.spawn(pausing.boxed());
                 ports.insert(id, Arc::<Self>::downgrade(&port));
                 port
             }
@@ -145,12 +147,12 @@ impl Port {
         }
         state.backlog = Some(backlog);
         drop(state);
-        port.policy.send_modify(|policy| policy.allow_weak = handle.allow_weak);
+        port.set_policy(policy);
         Ok(port)
     }
 
-    pub(super) fn set_pause(&self, pause: Option<Pause>) {
-        self.policy.send_modify(|policy| policy.pause = pause);
+    pub(super) fn set_policy(&self, policy: Policy) {
+        self.policy.send_replace(policy);
     }
 
     /// Waits until a leader has the publication, and nothing pauses.
@@ -293,14 +295,21 @@ impl Drop for Port {
     fn drop(&mut self) {
         drop(self.state.get_mut().offer.take());
         self.handle.suspend_offer(&self.announcement, self.id, None);
+        self.handle.set_has_listener(self.id, false);
     }
 }
 
 /// Lets a port pause while too few are online, until it is dropped or the node shuts down.
-async fn follow_pauses(port: Weak<Port>, mut changes: PauseWatch) {
-    while let Some(pause) = changes.next().await {
+async fn follow_pauses(port: Weak<Port>, handle: Handle, policy: watch::Receiver<Policy>) {
+    let Some(watcher) = handle.watch_once_polled().await else { return };
+    let mut pauses = PauseWatch::new(watcher, policy);
+    loop {
+        let pause = pauses.decide();
         for supply in port.upgrade().map(|port| port.apply_pause(pause)).unwrap_or_default() {
             supply.cut().await;
+        }
+        if !pauses.wait_for_change().await {
+            return;
         }
     }
 }

@@ -37,13 +37,12 @@ type Event = TransportEvent<Upgrade, io::Error>;
 ///
 /// ```no_run
 /// use libp2p::{SwarmBuilder, ping};
-/// use neblo_behaviour::net::{Pause, Transport};
+/// use neblo_behaviour::net::Transport;
 ///
 /// # fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
-/// let neblo = neblo.with_dial_pause(Pause::NewCallers);
 /// let mut swarm = SwarmBuilder::with_new_identity()
 ///     .with_tokio()
-///     .with_other_transport(|key| Transport::new(&neblo, key).map(|it| it.with_pause(Pause::NewCallers)))?
+///     .with_other_transport(|key| Transport::new(&neblo, key))?
 ///     .with_behaviour(|_| ping::Behaviour::default())?
 ///     .build();
 /// swarm.listen_on("/unix/ping.neblo".parse()?)?;
@@ -64,8 +63,6 @@ type Event = TransportEvent<Upgrade, io::Error>;
 /// - **Its key is a pseudonym.** Peers link all that it does under one key. `with_new_identity` takes a new one for each run. Never use a
 ///   key that some swarm also shows in the open.
 /// - **Give it no second transport,** and no mDNS, UPnP or relay client. A peer could make it dial an IP address of that peer's choice.
-/// - **It goes on answering among fewer than four people,** unless you call [`with_pause`](Self::with_pause). It goes on calling
-///   too, unless its handle has a [pause](Handle::with_dial_pause).
 /// - **Signed gossipsub tells when its sender started,** because it numbers messages from that moment's clock. Members see who joined
 ///   then. Use `MessageAuthenticity::Anonymous` or `RandomAuthor`.
 /// - **identify** tells peers the program's name, version and protocols, and all addresses of the swarm. With a second transport, those
@@ -108,7 +105,7 @@ impl Transport {
         Ok(Self { handle: neblo.clone(), noise, secret, pause: None, events, listeners, waker })
     }
 
-    /// Lets its listeners pause while fewer than four people are online.
+    /// Lets its listeners [pause](Pause) in this way below four people, whatever the user has agreed to.
     #[must_use]
     pub fn with_pause(self, pause: Pause) -> Self {
         Self { pause: Some(pause), ..self }

@@ -22,6 +22,7 @@
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
 //! | `address`, `address_policy` | read transport addresses, and make all decisions about them |
 //! | `clock` | is the only source of time and timers |
+//! | `crowd` | says what must pause while too few people are online |
 //! | `tasks`, `open_connections` | run the background work of [connections](crate::net), and close them when the node leaves |
 //! | `outdated_peers` | remembers the peers that must upgrade |
 //! | `multicast` | connects leaders by gossipsub |
@@ -38,6 +39,7 @@ pub mod circle;
 pub mod clock;
 mod connection;
 mod counters;
+pub(crate) mod crowd;
 mod event;
 pub(crate) mod handle;
 pub mod keys;

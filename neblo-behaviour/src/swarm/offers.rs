@@ -1,8 +1,9 @@
 //! The publications that programs offer. The behaviour passes each to the node, and again after each failure.
 //!
-//! Once a leader has stored a publication, the node renews it by itself, also over other paths and leaders.
+//! Once a leader has stored a publication, the node renews it by itself, also over other paths and leaders. It pauses while too few people
+//! are online, because a renewal or an answer would then name its publisher.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
@@ -10,8 +11,9 @@ use futures::FutureExt;
 use libp2p_identity::PeerId;
 
 use crate::protocol::backoff::Backoff;
-use crate::protocol::interface::{Announcement, Answer, Command, Failure, PublicationId, Token};
+use crate::protocol::interface::{Announcement, Answer, Command, Company, Failure, PublicationId, Token};
 use crate::swarm::clock::{Clock, Sleep};
+use crate::swarm::crowd::{Crowd, Trust};
 
 /// Pauses after a failure inside this node. A subgroup is often too small only for a moment, and another try sends nothing.
 const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(2) };
@@ -30,22 +32,43 @@ pub enum OfferState {
     Failed(Failure),
 }
 
-/// How well a call must hide this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Whether a publication hides this node.
+#[derive(Clone, Debug)]
 pub(super) enum Anonymity {
-    Required,
-    /// Fewer than four subgroup members are enough.
-    Weak,
+    /// It needs four people, unless it trusts all who are online.
+    Hidden(Trust),
     None,
 }
 
 impl Anonymity {
-    pub(super) fn to_announce(self, token: Token, announcement: Announcement) -> Command<PeerId> {
+    pub(super) fn to_announce(&self, token: Token, announcement: Announcement, company: &Company) -> Command<PeerId> {
         match self {
             Self::None => Command::AnnounceOpenly { token, announcement },
-            _ => Command::Announce { token, announcement, allow_weak: self == Self::Weak },
+            Self::Hidden(trust) => Command::Announce { token, announcement, allow_weak: trust.holds(company) },
         }
     }
+
+    fn find_pause_reason(&self, crowd: &Crowd) -> Option<Failure> {
+        match self {
+            Self::None => None,
+            Self::Hidden(trust) => crowd.find_pause_reason(trust),
+        }
+    }
+
+    /// Returns whether a later offer of the same publication brings a consent that replaces this one.
+    fn is_relaxed_by(&self, later: &Self) -> bool {
+        matches!(
+            (self, later),
+            (Self::Hidden(Trust::Nobody | Trust::Named(_)), Self::Hidden(Trust::Named(_) | Trust::Everybody))
+        )
+    }
+}
+
+/// A publication that a program has announced by itself.
+#[derive(Debug)]
+struct Announced {
+    anonymity: Anonymity,
+    is_paused: bool,
 }
 
 /// A publication that a program wants to be announced.
@@ -55,6 +78,7 @@ pub(super) struct WantedOffer {
     /// `None` once a leader has stored it.
     announcement: Option<Announcement>,
     anonymity: Anonymity,
+    is_paused: bool,
     /// Whether its row stays when its last offer ends.
     pub(super) lingers: bool,
     /// Number of its offers.
@@ -88,8 +112,8 @@ impl WantedOffer {
         self.wakers.drain(..).for_each(Waker::wake);
     }
 
-    fn to_command(&self) -> Option<Command<PeerId>> {
-        Some(self.anonymity.to_announce(self.token, self.announcement.clone()?))
+    fn to_command(&self, crowd: &Crowd) -> Option<Command<PeerId>> {
+        Some(self.anonymity.to_announce(self.token, self.announcement.clone()?, &crowd.company))
     }
 }
 
@@ -101,6 +125,13 @@ pub(super) struct Offers {
     tokens: HashMap<Token, PublicationId>,
     /// The publications of paused listeners, each with the reason. The node neither announces nor serves them.
     suspended: HashMap<PublicationId, Failure>,
+    /// The publications of listeners, which decide for themselves when to pause.
+    with_listener: HashSet<PublicationId>,
+    announced: BTreeMap<PublicationId, Announced>,
+    /// The people at the last review.
+    crowd: Crowd,
+    /// The offers that a leader has stored since then.
+    unreviewed: Vec<PublicationId>,
     retries: BTreeSet<(Instant, PublicationId)>,
     /// Runs until the first retry.
     timer: Option<(Instant, Sleep)>,
@@ -128,7 +159,8 @@ impl Offers {
         let wanted_offer = self.wanted_offers.entry(id).or_insert_with(|| WantedOffer {
             state: OfferState::Announcing,
             announcement: Some(announcement),
-            anonymity,
+            anonymity: anonymity.clone(),
+            is_paused: false,
             lingers: false,
             offers: 0,
             token,
@@ -140,7 +172,7 @@ impl Offers {
         self.tokens.insert(wanted_offer.token, id);
         wanted_offer.offers += 1;
         let has_paused = wanted_offer.retry_at.take().is_some_and(|at| self.retries.remove(&(at, id)));
-        let is_relaxed = (wanted_offer.anonymity, anonymity) == (Anonymity::Required, Anonymity::Weak);
+        let is_relaxed = wanted_offer.anonymity.is_relaxed_by(&anonymity);
         if is_relaxed {
             wanted_offer.anonymity = anonymity;
         }
@@ -149,11 +181,105 @@ impl Offers {
             return;
         }
         if wanted_offer.offers == 1 || has_paused || is_relaxed {
-            self.commands.extend(wanted_offer.to_command());
+            self.commands.extend(wanted_offer.to_command(&self.crowd));
         }
         if wanted_offer.announcement.is_some() {
             // The new offer waits for a try of its own.
             wanted_offer.state = OfferState::Announcing;
+        } else {
+            self.review_offer(id);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.wanted_offers.is_empty() && self.announced.is_empty()
+    }
+
+    /// Lets a publication pause that is no offer.
+    pub(super) fn add_announced(&mut self, id: PublicationId, anonymity: Anonymity) {
+        self.announced.insert(id, Announced { anonymity, is_paused: false });
+        self.review_announced();
+    }
+
+    pub(super) fn remove_announced(&mut self, id: PublicationId) {
+        self.announced.remove(&id);
+    }
+
+    pub(super) fn set_has_listener(&mut self, id: PublicationId, has_listener: bool) {
+        if has_listener {
+            self.with_listener.insert(id);
+        } else {
+            self.with_listener.remove(&id);
+        }
+    }
+
+    /// Lets all offers that have a named consent need four people.
+    pub(super) fn end_consents(&mut self) {
+        for wanted_offer in self.wanted_offers.values_mut() {
+            if let Anonymity::Hidden(trust @ Trust::Named(_)) = &mut wanted_offer.anonymity {
+                *trust = Trust::Nobody;
+            }
+        }
+        self.review_all();
+    }
+
+    /// Pauses and resumes publications as these people demand. Returns whether commands wait for the node.
+    pub(super) fn review(&mut self, crowd: &Crowd) -> bool {
+        let unreviewed = std::mem::take(&mut self.unreviewed);
+        let has_changed = self.crowd != *crowd;
+        let may_pause = self.crowd.too_few.is_some() || crowd.too_few.is_some();
+        if has_changed {
+            self.crowd = crowd.clone();
+        }
+        if has_changed && may_pause {
+            self.review_all();
+        } else {
+            unreviewed.into_iter().for_each(|id| self.review_offer(id));
+        }
+        !self.commands.is_empty()
+    }
+
+    fn review_all(&mut self) {
+        // The order of a hash map would keep a test's seed from repeating.
+        let ids: BTreeSet<_> = self.wanted_offers.keys().copied().collect();
+        ids.into_iter().for_each(|id| self.review_offer(id));
+        self.review_announced();
+    }
+
+    fn review_announced(&mut self) {
+        for (&publication, announced) in &mut self.announced {
+            let must_pause = announced.anonymity.find_pause_reason(&self.crowd).is_some();
+            match (std::mem::replace(&mut announced.is_paused, must_pause), must_pause) {
+                (false, true) => self.commands.push(Command::Pause { publication }),
+                (true, false) => self.commands.push(Command::Resume { publication }),
+                _ => {}
+            }
+        }
+    }
+
+    /// An offer that no leader has stored yet needs no `Resume`. It goes on trying, and fails while the people are too few.
+    fn review_offer(&mut self, id: PublicationId) {
+        let Some(wanted_offer) = self.wanted_offers.get_mut(&id) else { return };
+        if self.with_listener.contains(&id) {
+            return;
+        }
+        let reason = wanted_offer.anonymity.find_pause_reason(&self.crowd);
+        let is_stored = wanted_offer.announcement.is_none();
+        let was_paused = std::mem::replace(&mut wanted_offer.is_paused, reason.is_some() && is_stored);
+        match reason {
+            Some(reason) => {
+                if !was_paused {
+                    self.commands.push(Command::Pause { publication: id });
+                }
+                if is_stored {
+                    wanted_offer.set_state(OfferState::Failed(reason));
+                }
+            }
+            None if was_paused => {
+                self.commands.push(Command::Resume { publication: id });
+                wanted_offer.set_state(OfferState::Announcing);
+            }
+            None => {}
         }
     }
 
@@ -189,7 +315,7 @@ impl Offers {
         if let Some(wanted_offer) = self.suspended.remove(&id).and_then(|_| self.wanted_offers.get_mut(&id)) {
             (wanted_offer.since, wanted_offer.failures) = (self.clock.now(), 0);
             wanted_offer.set_state(OfferState::Announcing);
-            self.commands.extend(wanted_offer.to_command());
+            self.commands.extend(wanted_offer.to_command(&self.crowd));
         }
     }
 
@@ -212,7 +338,7 @@ impl Offers {
             self.retries.pop_first();
             if let Some(wanted_offer) = self.wanted_offers.get_mut(&id) {
                 wanted_offer.retry_at = None;
-                self.commands.extend(wanted_offer.to_command());
+                self.commands.extend(wanted_offer.to_command(&self.crowd));
             }
         }
         std::mem::take(&mut self.commands)
@@ -239,6 +365,7 @@ impl Offers {
             Answer::Announced(_) => {
                 wanted_offer.announcement = None;
                 wanted_offer.set_state(OfferState::Held);
+                self.unreviewed.push(id);
             }
             _ => {}
         }
@@ -248,8 +375,10 @@ impl Offers {
     /// Records that a leader has a publication again.
     pub(super) fn on_held(&mut self, id: PublicationId) {
         // Before the first answer, the event may be about an earlier offer that is being withdrawn.
-        if let Some(wanted_offer) =
-            self.wanted_offers.get_mut(&id).filter(|wanted_offer| wanted_offer.announcement.is_none())
+        if let Some(wanted_offer) = self
+            .wanted_offers
+            .get_mut(&id)
+            .filter(|wanted_offer| wanted_offer.announcement.is_none() && !wanted_offer.is_paused)
         {
             self.answers += 1;
             wanted_offer.set_state(OfferState::Held);
@@ -261,7 +390,7 @@ impl Offers {
         let on_path = self
             .wanted_offers
             .values_mut()
-            .filter(|wanted_offer| (wanted_offer.anonymity == Anonymity::None) == is_open);
+            .filter(|wanted_offer| matches!(wanted_offer.anonymity, Anonymity::None) == is_open);
         let held = on_path.filter(|wanted_offer| wanted_offer.state == OfferState::Held);
         held.for_each(|wanted_offer| wanted_offer.state = OfferState::Announcing);
     }

@@ -19,6 +19,7 @@ use crate::protocol::interface::{Failure, Ownership, Passage, PublicationId, Ref
 use crate::swarm::callbacks::Arrival;
 use crate::swarm::catalogue::CatalogueCopy;
 use crate::swarm::counters::Counters;
+use crate::swarm::crowd::Crowd;
 use crate::swarm::offers::Offers;
 use crate::swarm::open_connections::OpenConnections;
 use crate::swarm::outdated_peers::OutdatedPeers;
@@ -96,6 +97,8 @@ pub(crate) struct Shared {
     /// The places whose data a running migration sends away, by its number. There is at most one for each handler of migrations.
     pub(crate) migrating: Mutex<BTreeMap<u64, AddrRange>>,
     pub(super) offers: Mutex<Offers>,
+    /// It is up to date while anybody watches the node, or offers something.
+    pub(crate) crowd: Mutex<Crowd>,
     pub(super) outdated_peers: Mutex<OutdatedPeers>,
     /// Wakes the behaviour.
     pub(crate) waker: AtomicWaker,
@@ -137,6 +140,7 @@ impl Shared {
             migrates_data: AtomicBool::new(false),
             migrating: Mutex::default(),
             offers: Offers::new(config.clock.clone()).into(),
+            crowd: Mutex::default(),
             waker: AtomicWaker::new(),
             notes: Mutex::new(Some(Notes::default())),
             last_number: AtomicU64::new(0),

@@ -214,7 +214,7 @@ impl Topic {
     async fn limit_time<T>(&self, attempts: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         match self.handle.clock().timeout(self.handle.deadline, attempts).await {
             Ok(result) => result,
-            Err(_) => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
+            Err(_) => Err(self.handle.explain_timeout(self.handle.allows_weak()).await),
         }
     }
 }

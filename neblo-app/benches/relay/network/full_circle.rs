@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use futures::StreamExt;
 use neblo_app::api::Role;
-use neblo_host::net::{ListenOptions, Pause};
+use neblo_host::net::ListenOptions;
 use neblo_host::topic::TopicEvent;
 use neblo_host::{Folder, Host, State};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -129,7 +129,7 @@ async fn wait_for_state(host: &Host, is_expected: impl Fn(State) -> bool) -> any
 }
 
 async fn call(server: &Host, caller: &Host) -> anyhow::Result<()> {
-    let mut listener = server.handle().listen_with("bench", ListenOptions::waiting(Pause::NewCallers)).await?;
+    let mut listener = server.handle().listen_with("bench", ListenOptions::at_once()).await?;
     listener.ready().await?;
     let mut stream = caller.handle().dial(listener.address()).await?.open_stream().await?;
     listener.accept_stream().await?.write_u8(7).await?;

@@ -20,14 +20,17 @@ export interface FindOptions extends Abortable {
   dataDir?: string;
   /** A token from `neblo grant`. */
   token?: string;
-  /** Lets calls go on among fewer than four people, who can then tell what you do. Ask your user first. */
+  /**
+   * Lets calls go on among fewer than four people, who can then tell what you do. Ask your user first.
+   * A call then trusts the members that the node knows when it begins, and nobody who joins later.
+   */
   allowWeak?: boolean;
 }
 
 export interface DialOptions extends Abortable {
   /**
    * What stops while fewer than four people are online. For a caller, `new-callers` means new streams.
-   * That is the default of a listener and of a token. Other callers do not pause unless they ask for it.
+   * No consent lifts it. Without it, new callers and streams pause unless the user trusts all who are online.
    */
   pause?: 'new-callers' | 'all-traffic';
   /** How long a connection that has lost its path waits for another one. The default is 15 minutes. */

@@ -94,7 +94,7 @@ async def test_each_call_passes_its_options_and_leaves_the_defaults_to_the_node(
     for path, work, fields in (
         ("dial", node.dial("address"), {"resume_timeout_ms": None, "pause": None}),
         ("dial", node.dial("address", resume_timeout=1.5), {"resume_timeout_ms": 1500}),
-        ("listen", node.listen("name"), {"resume_timeout_ms": None, "pause": "new-callers", "unlisted": False}),
+        ("listen", node.listen("name"), {"resume_timeout_ms": None, "pause": None, "unlisted": False}),
         ("listen", node.listen("name", resume_timeout=2), {"resume_timeout_ms": 2000}),
         ("topics/post", topic.post("hi"), {"payload": "aGk=", "later": False}),
         ("topics/withdraw", topic.withdraw("secret"), {"withdrawal_token": "secret", "later": None}),

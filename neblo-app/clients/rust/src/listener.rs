@@ -31,13 +31,13 @@ pub enum Pause {
 #[derive(Clone, Debug, Default)]
 pub struct ListenOptions {
     pub(crate) is_unlisted: bool,
-    pub(crate) pause: Pause,
+    pub(crate) pause: Option<Pause>,
 }
 
 impl ListenOptions {
-    /// Returns the options of a listener that pauses in this way.
+    /// Returns the options of a listener that pauses in this way, whatever the user has agreed to.
     pub fn waiting(pause: Pause) -> Self {
-        Self { pause, ..Self::default() }
+        Self { pause: Some(pause), ..Self::default() }
     }
 
     /// Hides the name, and lets only those connect who have the address.

@@ -21,6 +21,7 @@ pub struct Node {
     allow_weak: bool,
     resume_timeout_ms: Option<u32>,
     dial_pause: Option<Pause>,
+    pauses_open_streams: bool,
 }
 
 impl Node {
@@ -42,10 +43,18 @@ impl Node {
     }
 
     async fn open_endpoint(endpoint: Endpoint) -> Result<Self, Error> {
-        Ok(Self { api: Api::open(endpoint).await?, allow_weak: false, resume_timeout_ms: None, dial_pause: None })
+        Ok(Self {
+            api: Api::open(endpoint).await?,
+            allow_weak: false,
+            resume_timeout_ms: None,
+            dial_pause: None,
+            pauses_open_streams: false,
+        })
     }
 
     /// Lets its calls go on among fewer than four people, who can then tell what you do. Ask your user first. With a token, those calls fail.
+    ///
+    /// A call trusts the members that the node knows when it begins. It pauses while anybody else is among the few.
     #[must_use]
     pub fn with_weak_anonymity(self, allow_weak: bool) -> Self {
         Self { allow_weak, ..self }
@@ -57,12 +66,19 @@ impl Node {
         Self { resume_timeout_ms: Some(timeout.as_millis().try_into().unwrap_or(u32::MAX)), ..self }
     }
 
-    /// Lets the connections that it dials pause while fewer than four people are online. It needs a later node than 0.2.4.
+    /// Lets the connections that it dials pause in this way below four people, whatever the user has agreed to.
     ///
-    /// Without it, only those of a token pause, as with [`Pause::NewCallers`].
+    /// Without it, they pause as with [`Pause::NewCallers`], unless the user trusts all who are online.
     #[must_use]
     pub fn with_dial_pause(self, pause: Pause) -> Self {
         Self { dial_pause: Some(pause), ..self }
+    }
+
+    /// Lets the default pause, which a consent lifts, hold up open streams too.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pause_of_open_streams(self) -> Self {
+        Self { pauses_open_streams: true, ..self }
     }
 
     /// Opens a connection to the address of a listener, or to the link of an exposed port. It waits for a minute at most.
@@ -71,6 +87,9 @@ impl Node {
             json!({ "address": address, "allow_weak": self.allow_weak, "resume_timeout_ms": self.resume_timeout_ms });
         if let Some(pause) = self.dial_pause {
             request["pause"] = json!(pause);
+        }
+        if self.pauses_open_streams {
+            request["pauses_open_streams"] = json!(true);
         }
         Connection::request(self.api.clone(), "/v1/dial", request).await
     }

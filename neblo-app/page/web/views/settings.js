@@ -50,11 +50,12 @@ function computerCard() {
   const question = [words.quitQuestion, ' ', onlyHere.length > 0 && words.onlyHere(onlyHere.length), ' ', uploads > 0 && `${texts.share.fetching}.`];
   const quit = askFirst('quit', { label: words.quit, question, work: () => act('quit', () => endNode('quit', '/v1/stop')), keep: words.keepRunning, hasText: true });
   const meet = async to => (await prefer({ meet_through_ipfs: to }), known.program && endNode('restarting', '/v1/restart'));
-  const trust = async to => (await post('/v1/allow-weak', to), Object.assign(state.status, { allows_weak: to, saved_consents: 0 }));
+  const trust = async to => (await post('/v1/allow-weak', to), Object.assign(state.status, { allows_weak: to, trusted_computers: 0, saved_consents: 0 }));
+  const hasConsent = state.status.allows_weak === true || state.status.trusted_computers > 0 || state.status.saved_consents > 0;
   return card(words.computer,
     known.program && switchFor('autostart', words.autostart, words.autostartNote, known.program.starts_with_computer, to => save('/v1/autostart', to)),
     state.status.circle && switchFor('ipfs', words.meet, words.meetNote, known.preferences.meet_through_ipfs, meet),
-    switchFor('trust', words.trust, words.trustNote, state.status.allows_weak === true || state.status.saved_consents > 0, trust),
+    switchFor('trust', words.trust, words.trustNote, hasConsent, trust),
     h('div.buttons', {}, quit.button), quit.panel, problemAt('quit'));
 }
 

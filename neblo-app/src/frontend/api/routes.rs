@@ -86,7 +86,7 @@ routes! {
     get "/v1/status" status: "Reports the state of the node",
     get "/v1/use" page::describe_use: "Counts who uses the node now",
     post "/v1/stop" stop_node: "Ends the node, and says who used it",
-    post "/v1/allow-weak" allow_weak: "Saves whether the user agrees to share while fewer than four are here. False takes every yes back",
+    post "/v1/allow-weak" allow_weak: "Saves whether the user trusts all known members while fewer than four are here. False takes every yes back",
     get "/v1/peers" peers: "Lists the connected peers",
     get "/v1/paths" paths: "Reports the node's paths, and what it relays",
 
@@ -255,7 +255,10 @@ async fn check_publications(State(service): State<Service>) -> Json<()> {
 }
 
 async fn publish(State(service): State<Service>, Json(request): Json<PublishOptions>) -> Events<PublishEvent> {
-    stream_events(|events| async move { service.publications.publish(request, events).await })
+    stream_events(|events| async move {
+        service.accept_command_consent(request.allow_weak).await?;
+        service.publications.publish(request, events).await
+    })
 }
 
 async fn choose_to_follow(State(service): State<Service>, Json(request): Json<super::FollowRequest>) -> Answer<()> {
@@ -271,7 +274,10 @@ async fn publish_bytes(
     let missing = || Problem::usage(format!("the header {REQUEST_HEADER} needs a request as JSON"));
     let request: PublishOptions = requests::read_json(headers.get(REQUEST_HEADER).ok_or_else(missing)?.as_bytes())?;
     let bytes = body.into_data_stream();
-    Ok(stream_events(|events| async move { service.publications.publish_bytes(request, bytes, events).await }))
+    Ok(stream_events(|events| async move {
+        service.accept_command_consent(request.allow_weak).await?;
+        service.publications.publish_bytes(request, bytes, events).await
+    }))
 }
 
 async fn unpublish(
@@ -317,6 +323,7 @@ async fn exposed(State(service): State<Service>) -> Json<Vec<ListedExposure>> {
 }
 
 async fn expose(State(service): State<Service>, Json(request): Json<ExposeOptions>) -> Answer<ListedExposure> {
+    service.accept_command_consent(request.allow_weak).await?;
     Ok(Json(service.tunnels.expose(request).await?))
 }
 
@@ -341,19 +348,27 @@ async fn hit(State(service): State<Service>, Json(request): Json<HitNumber>) -> 
 }
 
 async fn latest(State(service): State<Service>, Json(request): Json<LatestRequest>) -> Answer<String> {
+    service.accept_command_consent(request.allow_weak).await?;
     Ok(Json(service.downloads.find_latest(request.link.parse()?, request.allow_weak).await?.to_string()))
 }
 
 async fn folder(State(service): State<Service>, Json(request): Json<FolderRequest>) -> Answer<FolderListing> {
+    service.accept_command_consent(request.allow_weak).await?;
     Ok(Json(service.downloads.list_folder(request).await?))
 }
 
 async fn download(State(service): State<Service>, Json(request): Json<GetOptions>) -> Events<GetEvent> {
-    stream_events(|events| async move { service.downloads.get(request, events).await })
+    stream_events(|events| async move {
+        service.accept_command_consent(request.allow_weak).await?;
+        service.downloads.get(request, events).await
+    })
 }
 
 async fn follow(State(service): State<Service>, Json(request): Json<GetOptions>) -> Events<GetEvent> {
-    stream_events(|events| async move { service.downloads.follow(request, events).await })
+    stream_events(|events| async move {
+        service.accept_command_consent(request.allow_weak).await?;
+        service.downloads.follow(request, events).await
+    })
 }
 
 async fn transfers(State(service): State<Service>) -> Answer<Vec<ListedTransfer>> {

@@ -59,7 +59,7 @@ impl Env {
         }
     }
 
-    /// Asks people once whether they share while so few are here that the others can tell what they do. The node remembers the answer.
+    /// Asks people whether they share while so few are here that the others can tell what they do. A yes holds until somebody new comes.
     pub(super) async fn ask_about_small_circle(&self, client: &Client, allow_weak: bool) -> Result<(), Problem> {
         if allow_weak {
             return Ok(());
@@ -80,7 +80,7 @@ impl Env {
         };
         let question = format!(
             "{computers}.\nWith fewer than 4, the others can tell what you share and fetch.\nDo you trust everybody in {}? Then \
-             you need not wait, now and whenever so few are here.",
+             you need not wait, until somebody new is online.",
             status.network
         );
         match ask(self.out, &question) {

@@ -33,7 +33,7 @@ pub(super) struct Browse {
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
 
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
 }

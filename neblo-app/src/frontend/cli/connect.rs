@@ -48,7 +48,7 @@ const REPEAT_WARNING_AFTER: Duration = Duration::from_secs(1);
 #[command(after_help = "\
 Examples:
   neblo connect neblo-connect:aeah...               at a free port
-  neblo connect neblo-connect:aeah... 9090 --pause  not among fewer than 4
+  neblo connect neblo-connect:aeah... 9090          at port 9090
   neblo connect neblo-connect:aeah... -             standard input and output
   neblo connect - 9090                              then paste the link
   neblo connect @link.txt 9090
@@ -62,10 +62,10 @@ pub(super) struct Connect {
     /// Local port (0 picks a free one), unix:/path, or - for standard input and output
     #[arg(value_name = "PORT", default_value = "0")]
     at: String,
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
-    /// Pause while fewer than 4 people are online, because the service could then tell who calls [default: never]
+    /// What pauses while fewer than 4 people are online, who could tell that you call [default: auto]
     #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
     #[arg(conflicts_with = "allow_weak")]
     pause: Option<Pause>,
@@ -147,9 +147,6 @@ impl Connect {
                 ConnectEvent::Listening { ref at } => {
                     is_open.store(true, Ordering::Relaxed);
                     env.out.data(&event, |_| format!("connected: {at}"));
-                    if self.pause.is_none() && !self.allow_weak {
-                        env.out.say("warning: it can go on when fewer than 4 are online, and the service can then tell that it is you; --pause prevents that");
-                    }
                     if let Some(port) = at.parse::<Endpoint>().ok().and_then(|at| at.port()) {
                         env.out.say(describe_browsing(at, port, &link));
                     }

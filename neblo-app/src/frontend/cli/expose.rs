@@ -23,16 +23,16 @@ use crate::{
 /// The service itself can tell who you are. Many web apps show your computer's name or your home folder.
 ///
 /// A caller sees when the service is off, and who is online. So it is hidden only until its computer first goes off alone.
-/// With fewer than 4 people online, a caller can also tell who answers. --pause prevents that.
+/// With fewer than 4 people online, it takes no new caller, unless you trust them all.
 ///
 /// The command returns once others can find the service. The link also works after a restart. To stop, run `neblo
 /// unpublish PORT`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  neblo expose 8080 --pause            take no new caller among fewer than 4
-  neblo expose 22 --pause              others run: neblo connect LINK 2222
-  neblo expose --to unix:/run/app.sock --pause")]
+  neblo expose 8080                    others run: neblo visit LINK
+  neblo expose 22                      others run: neblo connect LINK 2222
+  neblo expose --to unix:/run/app.sock")]
 pub(super) struct Expose {
     /// Local port
     #[arg(value_name = "PORT", required_unless_present = "to", conflicts_with = "to")]
@@ -40,10 +40,10 @@ pub(super) struct Expose {
     /// Another local address: unix:/path, or an IP address with a port
     #[arg(long, value_name = "ADDRESS")]
     to: Option<String>,
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
-    /// Pause the service while fewer than 4 people are online; this setting is saved [default: never]
+    /// What pauses while fewer than 4 people are online; this setting is saved [default: auto]
     #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
     #[arg(conflicts_with = "allow_weak")]
     pause: Option<Pause>,
@@ -54,10 +54,12 @@ impl Expose {
         let to = parse_endpoint(&self.to.or(self.port).unwrap_or_default())?;
         let options = ExposeOptions { to: to.to_string(), allow_weak: self.allow_weak, pause: self.pause };
         let route = if self.pause.is_some() { "/v1/expose/pausing" } else { "/v1/expose" };
-        let client = env.client_to_share(self.allow_weak).await?;
+        // No consent lifts a chosen pause, so nobody is asked for one.
+        let is_decided = self.allow_weak || self.pause.is_some_and(Pause::is_chosen);
+        let client = env.client_to_share(is_decided).await?;
         let listed: ListedExposure =
             env.say_if_slow("waiting until others can find the service", client.post(route, &options)).await?;
-        for message in listed.exposed.warning.as_deref().into_iter().chain(warn_of_answering(&listed, self.pause)) {
+        if let Some(message) = &listed.exposed.warning {
             env.out.say(format_args!("warning: {message}"));
         }
         env.out.say("warning: the service itself can tell who you are; many web apps show your computer's name or your home folder, so look before you send the link");
@@ -67,25 +69,12 @@ impl Expose {
             let host = listed.exposed.link.parse::<ServiceAddress>()?.to_host_name();
             env.out.say("for a web site, your friend runs: neblo visit LINK");
             env.out.say(format_args!("  visitors send this host name, which some sites must be told: {host}"));
-            env.out.say("for any other service, your friend runs: neblo connect LINK 9090 --pause");
+            env.out.say("for any other service, your friend runs: neblo connect LINK 9090");
         }
         if to.is_unused() {
             env.out.say(format_args!("note: nothing is listening at {to} yet"));
         }
         Ok(())
-    }
-}
-
-/// Warns if a service answers among few, and its user may not expect that. `typed` is the option of this command.
-fn warn_of_answering(listed: &ListedExposure, typed: Option<Pause>) -> Option<&'static str> {
-    match (listed.pause, listed.allows_weak) {
-        (Pause::Never, false) if typed.is_none() => Some(
-            "it goes on answering when fewer than 4 are online, and a caller can then tell that it is you; --pause prevents that",
-        ),
-        (Pause::NewCallers | Pause::AllTraffic, true) => Some(
-            "it does not pause, because you have agreed to share among fewer than 4; to take that back, set paths.allow_weak = false in neblo.toml and restart",
-        ),
-        _ => None,
     }
 }
 

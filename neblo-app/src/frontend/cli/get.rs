@@ -94,7 +94,7 @@ pub(super) struct Get {
     /// Give up after this long without data [default: 180; in a terminal, the node waits for the publisher]
     #[arg(long, value_name = "SECONDS", value_parser = super::search::parse_seconds)]
     timeout: Option<f64>,
-    /// Continue even with fewer than 4 members, or a keeper as first relay, which hides little
+    /// Go on among fewer than 4 people, or with a keeper as first relay, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
 }

@@ -44,7 +44,7 @@ pub(super) struct List {
     /// A folder that somebody shares: its link, or its number from `neblo search`
     #[arg(value_name = "LINK|NUMBER")]
     folder: Option<String>,
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long, requires = "folder")]
     allow_weak: bool,
 }

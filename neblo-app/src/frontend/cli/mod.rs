@@ -104,9 +104,9 @@ Examples:
   neblo browse                         see what your friends share
   neblo search 'holiday type:mp4'
   neblo get LINK                       download one of the hits
-  neblo expose 8080 --pause            print a link to your port 8080
+  neblo expose 8080                    print a link to your port 8080
   neblo visit LINK                     open a friend's web site
-  neblo connect LINK 9090 --pause      use any other service of a friend
+  neblo connect LINK 9090              use any other service of a friend
   neblo keep 200GB                     keep copies for friends who are away
   neblo service install                start your node with the computer
 

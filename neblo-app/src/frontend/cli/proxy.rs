@@ -46,7 +46,7 @@ pub(super) struct Proxy {
     /// Local port; 0 picks a free one
     #[arg(long, default_value_t = 0)]
     port: u16,
-    /// Continue even if fewer than 4 people are online, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
 }

@@ -130,7 +130,7 @@ pub(super) struct Publish {
     /// Publish keys and passwords too
     #[arg(long)]
     secrets: bool,
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
 }

@@ -52,7 +52,7 @@ pub(super) struct Search {
     /// Seconds to wait for others
     #[arg(long, value_name = "S", default_value_t = TIMEOUT, value_parser = parse_seconds)]
     timeout: f64,
-    /// Continue even if the subgroup has fewer than 4 members, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
 

@@ -257,7 +257,8 @@ fn describe_observer(observer: &Observer, status: &api::CommandStatus) -> String
 /// Reminds users of their yes to a small circle.
 fn describe_trust(status: &api::CommandStatus) -> String {
     let what = match (status.allows_weak, status.saved_consents) {
-        (Some(true), _) => "you also share while fewer than 4 are here".to_owned(),
+        (Some(true), _) => "you also share while fewer than 4 are here, if you trust them all".to_owned(),
+        _ if status.trusted_computers > 0 => "your yes to a small circle rests while somebody newer is here".to_owned(),
         (_, 0) => return String::new(),
         (_, count) => format!("--allow-weak still holds for {count} of your files, downloads, ports and posts"),
     };

@@ -68,7 +68,8 @@ Settings in <data dir>/neblo.toml, all optional, here with their defaults:
                                  # whatever all would see appear waits for up
                                  # to two hours, unless this is 0
   allow_weak = false             # share even while fewer than 4 computers are
-                                 # here; the others can then tell what you do.
+                                 # here, among the members known at the next
+                                 # start; they can then tell what you do.
                                  # With false, each start ends --allow-weak
   batch_every = 259200           # seconds between the batches of --later, and
   batch_offset = 14400           # their time of day in UTC; the whole circle

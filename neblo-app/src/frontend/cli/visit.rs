@@ -66,7 +66,7 @@ pub(super) struct Visit {
     /// The program of Chromium, Chrome, Edge or Firefox [default: the installed one]
     #[arg(long, value_name = "PROGRAM", env = "NEBLO_BROWSER")]
     browser: Option<PathBuf>,
-    /// Continue even if fewer than 4 people are online, which hides little
+    /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
     #[arg(skip)]

@@ -154,6 +154,9 @@ impl Options {
         let config = Settings::load(&data, over)?;
         let data = DataDir::open_with_clock(&data, clock)?;
         let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
+        if self.allow_weak {
+            node.service().node.trust_everybody();
+        }
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);

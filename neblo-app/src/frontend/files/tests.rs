@@ -2,6 +2,7 @@
 
 mod clocks;
 mod comeback;
+mod consent;
 mod crowd;
 mod forgeries;
 mod friends;

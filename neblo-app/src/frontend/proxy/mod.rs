@@ -69,7 +69,7 @@ impl Proxy {
         let knows_users = is_from_own_user(address, address, None).await.is_some();
         let password = (!knows_users).then(Password::generate);
         // A program sends further requests on its open streams. The user's consent turns the pause off.
-        let node = node.clone().with_dial_pause(neblo_client::Pause::AllTraffic);
+        let node = node.clone().with_pause_of_open_streams();
         let services = services.iter().map(|service| Upstream::new(node.clone(), service, out)).collect();
         Ok(Self { listener, address, node, gate: Gate { password, services, reported: Mutex::default(), out } })
     }

@@ -84,7 +84,8 @@ impl Context {
 
     /// Says when [`wait_for_return`](Self::wait_for_return) ends at the latest.
     pub(in crate::node) fn describe_return(&self, key: &[u8; 32], allow_weak: bool) -> String {
-        let time = self.attendance.borrow().choose_time(key, true, allow_weak || self.allows_weak() == Some(true));
+        let is_trusting = self.has_command_consent(allow_weak) || self.allows_weak() == Some(true);
+        let time = self.attendance.borrow().choose_time(key, true, is_trusting);
         let seconds = self.config().paths.return_within;
         match time {
             _ if !self.delays_returns() => format!("within {seconds} s after joining"),
@@ -132,9 +133,9 @@ impl Context {
             return;
         }
         let mut attendance = self.attendance.subscribe();
-        let mut consent = self.allows_weak.subscribe();
+        let mut consent = self.consents.subscribe();
         loop {
-            let is_trusting = allow_weak || self.allows_weak() == Some(true);
+            let is_trusting = self.has_command_consent(allow_weak) || self.allows_weak() == Some(true);
             let time = attendance.borrow_and_update().choose_time(&key, true, is_trusting);
             tokio::select! {
                 biased;

@@ -78,7 +78,7 @@ impl Context {
         early: &[u8],
         allow_weak: bool,
     ) -> Result<AnonymousStream, Failure> {
-        let handle = self.handle().clone().with_weak_anonymity(allow_weak);
+        let handle = self.choose_handle(allow_weak);
         let mut finder = handle.find(Vec::new(), 0, |_| true).with_servers(move |_| Some(keeper));
         for _ in 0..MAX_CONNECT_TRIES {
             finder = finder.with_hits(vec![hit.clone()]);

@@ -9,7 +9,7 @@
 //! | knows when batches appear, and takes things back with them | `batches` |
 //! | knows the time, and the network's date | `clock` |
 //! | hides when its publications, downloads and ports return after it has joined | `comeback`, `session` |
-//! | asks whether a small circle may share | `small_circle` |
+//! | asks whether a small circle may share | `small_circle`, `consent` |
 //! | judges what leader and keepers can tell | `observers` |
 
 mod batches;
@@ -18,6 +18,7 @@ mod catching_up;
 mod clock;
 pub(super) mod comeback;
 mod confirmations;
+mod consent;
 mod keepers;
 pub(super) mod observers;
 mod parting;
@@ -40,7 +41,8 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) use self::keepers::Keepers;
 use self::{
-    catalogue::HomeCatalogue, comeback::Attendance, revocation_posts::BatchRevocations, revocations::RevocationOffers,
+    catalogue::HomeCatalogue, comeback::Attendance, consent::Consents, revocation_posts::BatchRevocations,
+    revocations::RevocationOffers,
 };
 use super::{datadir::DataDir, diagnosis, failure, net::Net};
 use crate::{
@@ -60,8 +62,9 @@ pub(crate) struct Context {
     /// The members, readiness and sleeps of the node. A task that waits for them takes a clone.
     pub(super) watcher: Watcher,
     pub(super) disks: Disks,
-    /// Whether the user agrees to share in a small circle.
-    pub(super) allows_weak: watch::Sender<Option<bool>>,
+    /// Among whom the user agrees to share in a small circle. It also wakes its receivers when members come or go.
+    pub(super) consents: watch::Sender<Consents>,
+    saving_consents: tokio::sync::Mutex<()>,
     /// Whether too few are online to hide this node. It counts so until the node is first ready.
     pub(super) has_too_few: watch::Sender<bool>,
     pub(super) catalogue: HomeCatalogue,
@@ -81,10 +84,12 @@ impl Context {
         let watcher = net.host().handle().watch().await.map_err(|failure| failure::explain("start", &failure))?;
         let disks = Disks::start(data.path(), data.clock())
             .map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;
+        let consents = Consents::load(data.store(), config.paths.allow_weak, &watcher.company()).await?;
         Ok(Self {
             watcher,
             disks,
-            allows_weak: watch::Sender::new(config.paths.allow_weak),
+            consents: watch::Sender::new(consents),
+            saving_consents: tokio::sync::Mutex::default(),
             has_too_few: watch::Sender::new(true),
             revoked_names: Mutex::default(),
             catalogue: HomeCatalogue::new(data.clock().clone()),

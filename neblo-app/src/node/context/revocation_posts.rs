@@ -226,10 +226,10 @@ impl Context {
 
     /// Lists the revocations that wait, each with the reason.
     pub(super) fn list_post_delays(&self) -> Vec<(LeaseKey, Delay)> {
-        let (is_among_few, present) = (self.is_among_few(), self.keepers.borrow().present.clone());
+        let present = self.keepers.borrow().present.clone();
         let explain = |queued: Queued| {
             let has_keeper = present.iter().any(|keeper| queued.untold.contains(&keeper.to_base58()));
-            if is_among_few && !queued.allow_weak {
+            if self.must_wait_for_people(&queued) {
                 Delay::TooFewPeople
             } else if queued.was_tried && !has_keeper && queued.choose_post(self.now()).is_none() {
                 Delay::KeeperAway
@@ -241,6 +241,10 @@ impl Context {
         // A keeper that never returns must not stay in the status for a year.
         waiting.retain(|(_, queued)| !queued.is_held || queued.last_day >= self.today());
         waiting.into_iter().filter_map(|(digits, queued)| Some((decode(&digits)?.id.key, explain(queued)))).collect()
+    }
+
+    fn must_wait_for_people(&self, queued: &Queued) -> bool {
+        self.is_among_few() && !queued.is_public && !self.has_command_consent(queued.allow_weak)
     }
 
     pub(in crate::node) fn count_weak_revocations(&self) -> usize {
@@ -311,17 +315,17 @@ impl Context {
             let waiting = self.batch_revocations.list_waiting();
             let due = waiting.into_iter().filter(|(_, queued)| queued.choose_post(self.now()) == Some(post));
             // One that waits for four people must not hold up one that has consent.
-            let Some((digits, queued)) = due.min_by_key(|(_, queued)| !queued.allow_weak) else {
+            let Some((digits, queued)) = due.min_by_key(|(_, queued)| self.must_wait_for_people(queued)) else {
                 let _is_stopping = changes.changed().await;
                 continue;
             };
-            let mut allows_weak = self.allows_weak.subscribe();
-            if self.is_among_few() && !queued.allow_weak {
+            let mut consents = self.consents.subscribe();
+            if self.must_wait_for_people(&queued) {
                 let mut has_too_few = self.has_too_few.subscribe();
                 tokio::select! {
                     _ = changes.changed() => {}
                     _ = has_too_few.wait_for(|has_too_few| !has_too_few) => {}
-                    _ = allows_weak.changed() => {}
+                    _ = consents.changed() => {}
                 }
                 continue;
             }
@@ -362,7 +366,12 @@ impl Context {
     }
 
     async fn post_revocation(&self, row: &[u8], queued: &Queued, post: Post) -> Result<(), Failure> {
-        let topic = self.handle().clone().with_weak_anonymity(queued.allow_weak).topic(REVOCATION_TOPIC)?;
+        // Everybody has seen a public revocation already.
+        let handle = match queued.is_public {
+            true => self.handle().clone().with_weak_anonymity(true),
+            false => self.choose_handle(queued.allow_weak),
+        };
+        let topic = handle.topic(REVOCATION_TOPIC)?;
         match post {
             Post::AtOnce => topic.post(row).await.map(drop),
             Post::WithBatch => topic.post_later(row).await.map(drop),
@@ -387,7 +396,7 @@ impl Context {
 
     /// Gives a revocation to those keepers with a hidden copy that are here.
     async fn tell_keepers(self: &Arc<Self>, digits: String, mut queued: Queued) {
-        if self.is_among_few() && !queued.allow_weak {
+        if self.must_wait_for_people(&queued) {
             return;
         }
         let (row, present) = (hex::decode(&digits).unwrap_or_default(), self.keepers.borrow().present.clone());

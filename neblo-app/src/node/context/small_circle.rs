@@ -1,4 +1,4 @@
-//! Sharing among a few computers, where the others can tell what each one does. Users agree to that once, and can take it back.
+//! Sharing among a few computers, where the others can tell what each one does. It needs the user's consent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,8 @@ use neblo_behaviour::{Failure, State};
 
 use super::Context;
 use crate::{
-    config::{CONFIG_FILE, settings},
     model::Privacy,
-    node::{diagnosis::explain_few, failure, run_blocking},
+    node::{diagnosis::explain_few, failure},
     problem::NodeProblem,
 };
 
@@ -47,35 +46,9 @@ pub(in crate::node) fn judge_privacy(people: Option<usize>, drawn_among: usize, 
 }
 
 impl Context {
-    /// Returns the user's answer to one question: share while fewer than four are here? `None` if nobody has asked yet.
-    ///
-    /// A yes says nothing about a larger circle. [`shares_among_few`](Self::shares_among_few) tells whether it counts now.
-    pub(in crate::node) fn allows_weak(&self) -> Option<bool> {
-        *self.allows_weak.borrow()
-    }
-
     /// Returns whether fewer than four are here, and the user has agreed to share among so few.
     pub(in crate::node) fn shares_among_few(&self, status: &Status) -> bool {
         self.allows_weak() == Some(true) && status.anonymity_set < AnonymitySet::LEAST
-    }
-
-    /// Saves the user's answer for this network.
-    pub(in crate::node) async fn save_weak_answer(&self, agrees: bool) -> Result<(), NodeProblem> {
-        let path = self.data.path().join(CONFIG_FILE);
-        let saved = run_blocking(move || Ok(settings::save_allow_weak(&path, agrees)?)).await;
-        // A no must hold for this run, even if it cannot be saved.
-        if saved.is_ok() || !agrees {
-            self.allows_weak.send_replace(Some(agrees));
-            self.tell_weak_answer(agrees).await?;
-        }
-        saved
-    }
-
-    /// Passes the user's answer to the protocol.
-    pub(in crate::node) async fn tell_weak_answer(&self, agrees: bool) -> Result<(), NodeProblem> {
-        let handle = self.handle();
-        let told = if agrees { handle.allow_weak_anonymity().await } else { handle.refuse_weak_anonymity().await };
-        told.map_err(|failure| failure::explain("save whether you trust a small circle", &failure))
     }
 
     /// Returns whether what the node sends by itself must wait, because too few are online and its user has not agreed to that.

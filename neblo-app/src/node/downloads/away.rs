@@ -116,6 +116,7 @@ impl Downloads {
         if self.node.find_present_keeper(hit).is_some() {
             return true;
         }
+        let allow_weak = self.node.has_command_consent(allow_weak);
         !matches!(self.node.handle().connect(hit, allow_weak).await, Err(Failure::Gone))
     }
 }

@@ -155,7 +155,7 @@ impl Downloads {
         cancel: &CancellationToken,
     ) -> Result<PathBuf, FailedDownload> {
         // If the user accepts fewer members meanwhile, the next try uses that.
-        let was_allowed = *allow_weak.borrow();
+        let was_allowed = self.node.has_command_consent(*allow_weak.borrow());
         let request = download.clone();
         let part = folder.run(move || request.find_part()).await?;
         let fetcher = self.fetcher(download, allow_weak.clone(), progress, self.active.turns.running.clone());

@@ -136,7 +136,7 @@ impl Downloads {
     /// Looks once for publications of `root`.
     pub(super) async fn find(&self, root: Root, allow_weak: bool) -> Result<Found, NodeProblem> {
         let mut finder = self.create_finder(root);
-        finder.set_weak_anonymity(allow_weak);
+        finder.set_weak_anonymity(self.node.has_command_consent(allow_weak));
         finder.look_up(WINDOW).await.map_err(explain_lookup)?;
         finder.collect().await;
         Ok(Found::read(&finder, &root))

@@ -189,7 +189,8 @@ impl Publishers {
     }
 
     fn allows_weak(&self) -> bool {
-        *self.allow_weak.borrow()
+        let allow_weak = *self.allow_weak.borrow();
+        self.downloads.node.has_command_consent(allow_weak)
     }
 
     /// Whether to give up if the subgroup has too few members. A download that has received data waits for more, up to its
@@ -287,7 +288,7 @@ impl Publishers {
                 self.turn.take_if(|_| self.retry_turn.is_some());
             }
             let faster_paths = self.downloads.node.net.watch_faster_paths();
-            let handle = self.downloads.node.handle().clone().with_weak_anonymity(self.allows_weak());
+            let handle = self.downloads.node.choose_handle(self.allows_weak());
             let mut opened = self.steering.connect(&handle, early).await;
             self.is_listed = opened.is_none();
             if self.is_listed {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{once, pending, select_all};
 use futures::{FutureExt, StreamExt};
-use neblo_behaviour::net::{Connection, ListenOptions, Listener, ListenerEvent, Stream};
+use neblo_behaviour::net::{self, Connection, ListenOptions, Listener, ListenerEvent, Stream, layers::PauseRule};
 use neblo_behaviour::{Failure, Handle};
 use tokio::sync::watch;
 
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     formats::codes::service::ServiceAddress,
     model::{ConnectionEvent, ConnectionStats, DialRequest, ListenEvent, ListenRequest, Pause},
-    node::pauses::{convert_pause, fail_if_paused, set_dial_pause},
+    node::pauses::{convert_pause, fail_if_paused},
     problem::{ProgramProblem, Reason},
 };
 
@@ -32,9 +32,12 @@ impl Program {
     pub(crate) async fn dial(&self, request: DialRequest) -> Result<EventStream<ConnectionEvent>, ProgramProblem> {
         let service = self.environment.parse_service(&request.address)?;
         let handle = set_resume_timeout(self.choose_handle(request.allow_weak)?, request.resume_timeout_ms);
-        let pause = request.pause.unwrap_or(if self.grant.is_some() { Pause::NewCallers } else { Pause::Never });
+        let pause = request.pause.unwrap_or_default();
         self.check_grant("call without a pause", |_| pause != Pause::Never)?;
-        let handle = set_dial_pause(handle, pause);
+        let handle = handle.with_dial_pause_rule(match pause {
+            Pause::Auto if request.pauses_open_streams => PauseRule::UnlessTrusted(net::Pause::AllTraffic),
+            pause => convert_pause(pause),
+        });
         let permit = self.quota.take(Resource::DialledConnection)?;
         let checked = self.check_grant("dial that service", |grant| grant.dial.contains(&service.to_host_name()));
         if checked.is_err() && !self.may_find(&service).await {
@@ -66,9 +69,11 @@ impl Program {
     pub(crate) async fn listen(&self, request: ListenRequest) -> Result<EventStream<ListenEvent>, ProgramProblem> {
         self.check_grant("listen under that name", |grant| grant.listen.contains(&request.name))?;
         let handle = set_resume_timeout(self.choose_handle(request.allow_weak)?, request.resume_timeout_ms);
-        let pause = convert_pause(request.pause.unwrap_or(Pause::NewCallers))
-            .ok_or_else(|| ProgramProblem::invalid("a listener pauses for new-callers or all-traffic"))?;
-        let options = ListenOptions::waiting(pause);
+        let pause = request.pause.unwrap_or_default();
+        if pause == Pause::Never {
+            return Err(ProgramProblem::invalid("a listener's pause is auto, new-callers or all-traffic"));
+        }
+        let options = ListenOptions::at_once().with_pause_rule(convert_pause(pause));
         let options = if request.unlisted { options.unlisted() } else { options };
         let permit = self.quota.take(Resource::Listener)?;
         let listener =

@@ -43,6 +43,7 @@ impl Programs {
     pub(super) async fn open(node: &Context, rates: Rates) -> Result<Self, NodeProblem> {
         let environment = Environment {
             handle: node.handle().clone(),
+            watcher: node.watcher.clone(),
             network: node.config().network.clone(),
             rates,
             freed_names: tokio::sync::watch::Sender::default(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use neblo_behaviour::{Failure, Handle};
+use neblo_behaviour::{Failure, Handle, protocol::interface::Consent, swarm::Watcher};
 
 use super::{
     quota::{Quota, Quotas},
@@ -19,6 +19,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(super) struct Environment {
     pub(super) handle: Handle,
+    pub(super) watcher: Watcher,
     pub(super) network: String,
     pub(super) rates: Rates,
     pub(super) quotas: Quotas,
@@ -81,7 +82,11 @@ impl Program {
 
     pub(super) fn choose_handle(&self, allow_weak: bool) -> Result<Handle, ProgramProblem> {
         self.check_grant("agree to weak anonymity", |_| !allow_weak)?;
-        Ok(self.environment.handle.clone().with_weak_anonymity(allow_weak))
+        let Environment { handle, watcher, .. } = &self.environment;
+        if !allow_weak {
+            return Ok(handle.clone());
+        }
+        Ok(handle.clone().with_consent(Arc::new(Consent::name(&watcher.company()))))
     }
 }
 

@@ -42,7 +42,13 @@ fn is_forbidden<T>(answer: Result<T, ProgramProblem>) -> bool {
 
 async fn may_dial(program: &Program, service: u8, pause: Pause) -> bool {
     let address = name_service(service).to_string();
-    let request = DialRequest { address, pause: Some(pause), resume_timeout_ms: None, allow_weak: false };
+    let request = DialRequest {
+        address,
+        pause: Some(pause),
+        pauses_open_streams: false,
+        resume_timeout_ms: None,
+        allow_weak: false,
+    };
     !program.environment.handle.clock().timeout(PATIENCE, program.dial(request)).await.is_ok_and(is_forbidden)
 }
 

@@ -1,7 +1,5 @@
 //! Takes back the consent to weak anonymity that publications have from their commands.
 
-use neblo_behaviour::swarm::OfferState;
-
 use super::{executor::Slot, ledger::Event};
 use crate::{node::publications::Publications, problem::NodeProblem};
 
@@ -19,14 +17,12 @@ impl Publications {
         self.executor.select(|slot| is_counted(slot).then_some(())).len()
     }
 
-    /// Lets their new versions, edits and renewals wait for four people. A row that a leader holds stays.
+    /// Lets their new versions, edits and renewals wait for four people.
     pub(in crate::node) async fn withdraw_consent(&self) -> Result<(), NodeProblem> {
-        let describe = |slot: &Slot| (slot.record.version.publication.row, slot.state() == OfferState::Held);
-        let rows = self.executor.select(|slot| has_consent(slot).then_some(describe(slot)));
-        let withdrawing = self.executor.run(move |turn| {
-            rows.into_iter()
-                .try_for_each(|(row, is_held)| turn.apply(row, Event::ConsentWithdrawn { is_held }).map(drop))
-        });
+        let rows = self.executor.select(|slot| has_consent(slot).then_some(slot.record.version.publication.row));
+        let withdrawing = self
+            .executor
+            .run(move |turn| rows.into_iter().try_for_each(|row| turn.apply(row, Event::ConsentWithdrawn).map(drop)));
         withdrawing.await
     }
 }

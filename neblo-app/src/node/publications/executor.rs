@@ -149,6 +149,7 @@ impl Executor {
             is_cut_off: node.is_cut_off(),
             has_delays: node.config().paths.return_within > 0,
             allows_weak: node.allows_weak() == Some(true),
+            is_among_named: node.has_command_consent(true),
             is_among_few: node.is_among_few(),
             leases: &node.catalogue.leases.read(),
         };
@@ -172,7 +173,7 @@ impl Executor {
     }
 
     fn offer(&self, row: Announcement, allow_weak: bool) -> Offer {
-        self.node.handle().clone().with_weak_anonymity(allow_weak).offer(row)
+        self.node.choose_handle(allow_weak).offer(row)
     }
 
     /// Takes over a listed row by announcing it again, and drops that offer. Returns whether a leader has answered.

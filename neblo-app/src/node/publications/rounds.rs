@@ -79,7 +79,7 @@ impl Publications {
             (self.node.clock(), self.node.catalogue.watch(), self.node.keepers.subscribe());
         let (mut attendance, mut first_round) = (self.node.attendance.subscribe(), None);
         let mut has_too_few = self.node.has_too_few.subscribe();
-        let mut allows_weak = self.node.allows_weak.subscribe();
+        let mut consents = self.node.consents.subscribe();
         let mut watcher = self.node.watcher.clone();
         loop {
             let (began, session) = (clock.now(), attendance.borrow_and_update().find_start());
@@ -101,7 +101,7 @@ impl Publications {
                 _ = keepers.changed() => {}
                 _ = attendance.changed() => {}
                 _ = has_too_few.changed() => {}
-                _ = allows_weak.changed() => {}
+                _ = consents.changed() => {}
                 // A leader may hold a row with a new key now, or the date may have jumped.
                 Ok(()) = watcher.changed(), if has_rows => {}
                 () = self.executor.needs_round.notified() => {}

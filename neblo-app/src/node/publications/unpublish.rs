@@ -46,7 +46,7 @@ impl Publications {
                 return Err(NodeProblem::usage("only what was published for later can go with a batch"));
             }
             Some(true) => {
-                let lacks_consent = chosen.iter().any(|it| !it.publication.allow_weak);
+                let lacks_consent = chosen.iter().any(|it| !self.node.has_command_consent(it.publication.allow_weak));
                 let node = self.node.clone();
                 // Earlier releases have promised that this future is `Sync`, and that of `is_weak` is not.
                 let is_weak = tasks::spawn(async move { node.is_weak().await }).await?;

@@ -1,6 +1,6 @@
 //! The user's consent to weak anonymity: the answer for the whole node, and all that a command has saved with `--allow-weak`.
 //!
-//! Whatever saves that option must be named in both functions here.
+//! Whatever saves that option must be named in `withdraw_command_consents` and in `count_saved_consents`.
 
 use super::Service;
 use crate::{problem::NodeProblem, storage::store::Store};
@@ -14,15 +14,34 @@ impl Service {
 
     /// Brings the node in line with the user's answer. The settings may have changed while it was off.
     pub(super) async fn apply_consent(&self) -> Result<(), NodeProblem> {
-        let Some(agrees) = self.node.allows_weak() else { return Ok(()) };
-        self.node.tell_weak_answer(agrees).await?;
-        if agrees {
+        self.node.tell_weak_answer().await?;
+        if self.node.allows_weak() == Some(false) {
+            self.withdraw_command_consents().await?;
+        }
+        Ok(())
+    }
+
+    /// Lets a command's `allow_weak` trust all whom the node knows now. Without this call, it holds only among those of the last one.
+    ///
+    /// Earlier commands have not agreed to newcomers. So if there are any, the consent of those commands ends.
+    pub(crate) async fn accept_command_consent(&self, allow_weak: bool) -> Result<(), NodeProblem> {
+        if !allow_weak {
             return Ok(());
         }
+        let _alone = self.accepting_consent.lock().await;
+        let company = self.node.watcher.company();
+        if self.node.has_newcomers(&company) {
+            self.withdraw_command_consents().await?;
+        }
+        self.node.save_command_consent(&company).await
+    }
+
+    async fn withdraw_command_consents(&self) -> Result<(), NodeProblem> {
         self.downloads.withdraw_consent();
         self.node.withdraw_consent_of_revocations().await?;
         self.node.store().run(Store::clear_consents).await?;
         self.publications.withdraw_consent().await?;
+        self.node.handle().end_consent_of_offers();
         self.tunnels.withdraw_consent().await
     }
 

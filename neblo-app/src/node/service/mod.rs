@@ -55,6 +55,8 @@ pub struct Service {
     stop_requested: CancellationToken,
     /// The result of [`Self::prepare_to_end`].
     prepared_to_end: Arc<OnceCell<bool>>,
+    /// Locked while a command ends the consent of earlier ones, so that it does not end that of a later one.
+    accepting_consent: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Service {
@@ -84,6 +86,7 @@ impl Service {
             served_streams,
             stop_requested: CancellationToken::new(),
             prepared_to_end: Arc::default(),
+            accepting_consent: Arc::default(),
         };
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         contents.remove_unused().await;
@@ -97,6 +100,7 @@ impl Service {
             tasks::spawn(node.clone().keep_parting()).abort_handle(),
             tasks::spawn(node.clone().keep_attendance()).abort_handle(),
             tasks::spawn(node.clone().keep_counting_people()).abort_handle(),
+            tasks::spawn(node.clone().keep_consents()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_pending()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),

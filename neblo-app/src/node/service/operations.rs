@@ -7,8 +7,8 @@ use super::Service;
 use crate::{
     model::{
         CommandSearchEvent, CommandStatus, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, ExtendedGetRequest,
-        ExtendedPublishRequest, GetEvent, Invitation, InviteRequest, Paths, Publication, PublishEvent, SearchEvent,
-        SearchRequest, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished,
+        ExtendedPublishRequest, GetEvent, GetOptions, Invitation, InviteRequest, Paths, Publication, PublishEvent,
+        PublishOptions, SearchEvent, SearchRequest, Status, Transfer, UnexposeRequest, UnpublishRequest, Unpublished,
     },
     problem::Problem,
 };
@@ -36,7 +36,9 @@ impl Service {
         request: impl Into<ExtendedPublishRequest>,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), Problem> {
-        Ok(self.publications.publish(request.into().into(), events).await?)
+        let request: PublishOptions = request.into().into();
+        self.accept_command_consent(request.allow_weak).await?;
+        Ok(self.publications.publish(request, events).await?)
     }
 
     /// Publishes bytes that are in no file, such as a command's output. The node keeps a copy.
@@ -50,7 +52,9 @@ impl Service {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        Ok(self.publications.publish_bytes(request.into().into(), bytes, events).await?)
+        let request: PublishOptions = request.into().into();
+        self.accept_command_consent(request.allow_weak).await?;
+        Ok(self.publications.publish_bytes(request, bytes, events).await?)
     }
 
     /// Unpublishes content under all names that match the target.
@@ -84,7 +88,9 @@ impl Service {
         request: impl Into<ExtendedGetRequest>,
         events: mpsc::Sender<GetEvent>,
     ) -> Result<(), Problem> {
-        Ok(self.downloads.get(request.into().into(), events).await?)
+        let request: GetOptions = request.into().into();
+        self.accept_command_consent(request.allow_weak).await?;
+        Ok(self.downloads.get(request, events).await?)
     }
 
     /// All downloads, including finished ones, oldest first.
@@ -109,6 +115,7 @@ impl Service {
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
     pub async fn expose(&self, request: ExposeRequest) -> Result<Exposed, Problem> {
+        self.accept_command_consent(request.allow_weak).await?;
         Ok(self.tunnels.expose(request.into()).await?.exposed)
     }
 

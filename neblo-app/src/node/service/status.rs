@@ -96,6 +96,7 @@ impl Service {
                 && count_nodes(&status) >= self.node.needed_nodes(false),
             computers: ring.as_ref().and_then(|_| self.node.count_computers(&status)),
             allows_weak: self.node.allows_weak(),
+            trusted_computers: self.node.count_trusted(),
             saved_consents: self.count_saved_consents().await?,
             unconfirmed: self.node.list_unconfirmed(),
             next_step: next.as_ref().map(|step| model::write_hint(step, "")),

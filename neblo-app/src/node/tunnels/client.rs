@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::net::{Address, layers::Dialer};
-use neblo_behaviour::protocol::interface::{Failure, Refusal};
+use neblo_behaviour::protocol::interface::{Consent, Failure, Refusal};
 use parking_lot::Mutex;
 
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
     model::{Pause, Services},
     node::{
         failure,
-        pauses::{fail_if_paused, set_dial_pause},
+        pauses::{check_chosen_pause, convert_pause, fail_if_paused},
         tunnels::Tunnels,
     },
     problem::{Code, NextStep, NodeProblem},
@@ -34,9 +34,10 @@ const TRIES: u32 = 3;
 pub(super) type SharedTunnel = Arc<tokio::sync::Mutex<LinkTunnel>>;
 
 /// A caller's choices for times when few are online. Only callers with the same ones share a tunnel.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Choices {
-    pub(super) allow_weak: bool,
+    /// Those whom its command has trusted.
+    pub(super) consent: Option<Arc<Consent>>,
     pub(super) pause: Pause,
 }
 
@@ -63,8 +64,8 @@ pub(super) struct OpenTunnels {
 
 impl OpenTunnels {
     /// Returns the tunnel to the service with this address. It may have to be opened first.
-    pub(super) fn for_address(&self, address: Address, choices: Choices) -> Result<SharedTunnel, NodeProblem> {
-        let key = (address, choices);
+    pub(super) fn for_address(&self, address: Address, choices: &Choices) -> Result<SharedTunnel, NodeProblem> {
+        let key = (address, choices.clone());
         let mut by_address = self.by_address.lock();
         if !by_address.contains_key(&key) && by_address.len() >= CLOSE_IDLE_AT {
             // The node is opening those that are locked.
@@ -100,7 +101,7 @@ impl Tunnels {
     pub(super) async fn open_connection(
         &self,
         link: &ConnectLink,
-        choices: Choices,
+        choices: &Choices,
     ) -> Result<(Tunnel, Connection), NodeProblem> {
         for _ in 0..TRIES {
             let tunnel = self.tunnel(link, choices).await?;
@@ -114,9 +115,10 @@ impl Tunnels {
     }
 
     /// Checks that a new caller can use a service. The open tunnel of an earlier one does not show that enough people are online now.
-    pub(super) async fn check_service(&self, link: &ConnectLink, choices: Choices) -> Result<(), NodeProblem> {
+    pub(super) async fn check_service(&self, link: &ConnectLink, choices: &Choices) -> Result<(), NodeProblem> {
+        check_chosen_pause(&self.node.watcher, "connect", choices.pause)?;
         self.tunnel(link, choices).await?;
-        if choices.allow_weak {
+        if choices.consent.is_some() {
             return Ok(());
         }
         self.node.check_nodes("connect", false).await?;
@@ -124,7 +126,7 @@ impl Tunnels {
     }
 
     /// Returns the tunnel of a link. Opens one if none works.
-    async fn tunnel(&self, link: &ConnectLink, choices: Choices) -> Result<Tunnel, NodeProblem> {
+    async fn tunnel(&self, link: &ConnectLink, choices: &Choices) -> Result<Tunnel, NodeProblem> {
         self.node.check_network(&link.network)?;
         let clock = self.node.handle().clock();
         let began = clock.now();
@@ -137,7 +139,7 @@ impl Tunnels {
         if let Some(failure) = link_tunnel.failure.as_ref().filter(|failure| failure.at > began) {
             return Err(failure.problem.clone());
         }
-        self.node.check_nodes("connect", choices.allow_weak).await?;
+        self.node.check_nodes("connect", choices.consent.is_some()).await?;
         let opened = self.open_tunnel(link, choices).await;
         match &opened {
             Ok(tunnel) => link_tunnel.tunnel = Some(tunnel.clone()),
@@ -149,17 +151,14 @@ impl Tunnels {
     }
 
     /// Opens a tunnel, which lasts until nobody uses it.
-    async fn open_tunnel(&self, link: &ConnectLink, choices: Choices) -> Result<Tunnel, NodeProblem> {
+    async fn open_tunnel(&self, link: &ConnectLink, choices: &Choices) -> Result<Tunnel, NodeProblem> {
         let query = Query::Root(link.tag()).encode().map_err(|error| NodeProblem::failed(error.to_string()))?;
-        let (handle, node) = (self.node.handle().clone().with_deadline(OPEN_WITHIN), Arc::downgrade(&self.node));
-        // The user may take back the trust in a small circle while the tunnel lasts.
-        let provide_handle = Arc::new(move || {
-            let is_trusted = node.upgrade().is_some_and(|node| node.allows_weak() == Some(true));
-            // A pause follows the node's consent by itself. The handle's would turn it off for good.
-            let allow_weak = choices.allow_weak || is_trusted && choices.pause == Pause::Never;
-            set_dial_pause(handle.clone(), choices.pause).with_weak_anonymity(allow_weak)
-        });
-        let dialer = Dialer::for_exposed_port(provide_handle, &Address::new(link.key, Some(link.password)), query);
+        let handle = self.node.handle().clone().with_deadline(OPEN_WITHIN);
+        let mut handle = handle.with_dial_pause_rule(convert_pause(choices.pause));
+        if let Some(consent) = &choices.consent {
+            handle = handle.with_consent(consent.clone());
+        }
+        let dialer = Dialer::for_exposed_port(handle, &Address::new(link.key, Some(link.password)), query);
         dialer.dial().await.map(Tunnel::adopt).map_err(|failure| explain_failure(&failure))
     }
 }
@@ -208,12 +207,12 @@ mod tests {
         let (tunnels, mut services) = (OpenTunnels::default(), Vec::new());
         for key in (0..).take(CLOSE_IDLE_AT) {
             let (stream, service) = duplex(1024);
-            tunnels.for_address(Address::new([key; 32], None), Choices::default()).unwrap().lock().await.tunnel =
+            tunnels.for_address(Address::new([key; 32], None), &Choices::default()).unwrap().lock().await.tunnel =
                 Some(Tunnel::new(stream.compat()));
             services.push(crate::tasks::spawn(crate::streams::tunnel::accept(service.compat(), drop)));
         }
         let busy = tunnels
-            .for_address(Address::new([0; 32], None), Choices::default())
+            .for_address(Address::new([0; 32], None), &Choices::default())
             .unwrap()
             .lock()
             .await
@@ -221,7 +220,7 @@ mod tests {
             .clone()
             .unwrap();
         let _connection = busy.open().await.unwrap();
-        tunnels.for_address(Address::new([99; 32], None), Choices::default()).unwrap();
+        tunnels.for_address(Address::new([99; 32], None), &Choices::default()).unwrap();
         let left: Vec<_> = tunnels.by_address.lock().keys().map(|(address, _)| address.key()[0]).collect();
         assert_eq!(left, [0, 99]);
         for service in services.iter_mut().skip(1) {

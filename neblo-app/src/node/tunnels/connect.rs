@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use neblo_behaviour::protocol::interface::Consent;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::io::InspectWriter;
@@ -35,16 +36,18 @@ impl Tunnels {
         let cannot = |error| explain_no_listener(&at, &error);
         let listener = at.listen().await.map_err(cannot)?;
         let at = listener.endpoint().map_err(cannot)?.to_string();
-        let choices = Choices { allow_weak: request.allow_weak, pause: request.pause.unwrap_or_default() };
+        let consent =
+            if request.allow_weak { Some(Arc::new(Consent::name(&self.node.watcher.company()))) } else { None };
+        let choices = Choices { consent, pause: request.pause.unwrap_or_default() };
         // Tells the user at once if nobody exposes it.
-        self.check_service(&link, choices).await?;
+        self.check_service(&link, &choices).await?;
         if let Some(message) = self.node.check_anonymity().await? {
             let _reader_gone = events.send(ConnectEvent::Warning { message }).await;
         }
         let _reader_gone = events.send(ConnectEvent::Listening { at }).await;
         if request.once {
             return tokio::select! {
-                ended = self.forward_first(&link, choices, listener) => ended,
+                ended = self.forward_first(&link, &choices, listener) => ended,
                 () = events.closed() => Ok(()),
             };
         }
@@ -67,10 +70,10 @@ impl Tunnels {
                 self.node.handle().clock().sleep(PAUSE).await;
                 continue;
             };
-            let (tunnels, link, events) = (self.clone(), link.clone(), events.clone());
+            let (tunnels, link, events, choices) = (self.clone(), link.clone(), events.clone(), choices.clone());
             forwarding.spawn(async move {
                 let _permit = permit;
-                if let Err(problem) = tunnels.forward(&link, choices, local).await {
+                if let Err(problem) = tunnels.forward(&link, &choices, local).await {
                     tracing::debug!(target: "neblo", %problem, "a connection to a service failed");
                     // Many connections may fail for one reason, so some reports may be lost.
                     let _full = events.try_send(ConnectEvent::Failed(problem.into()));
@@ -80,7 +83,12 @@ impl Tunnels {
     }
 
     /// Forwards the first connection to `listener` and no other. Fails if it breaks, because a Unix socket cannot show that.
-    async fn forward_first(&self, link: &ConnectLink, choices: Choices, listener: Listener) -> Result<(), NodeProblem> {
+    async fn forward_first(
+        &self,
+        link: &ConnectLink,
+        choices: &Choices,
+        listener: Listener,
+    ) -> Result<(), NodeProblem> {
         let accepted = listener.accept().await;
         drop(listener);
         let local = accepted.map_err(|error| NodeProblem::failed(format!("cannot accept the connection: {error}")))?;
@@ -92,7 +100,7 @@ impl Tunnels {
     async fn forward(
         &self,
         link: &ConnectLink,
-        choices: Choices,
+        choices: &Choices,
         local: Box<dyn LocalStream>,
     ) -> Result<io::Result<()>, NodeProblem> {
         let _counted = Counted::new(&self.open.connections);
@@ -175,13 +183,10 @@ mod tests {
         let tunnels = &node.service.tunnels;
         let link = ConnectLink { network: tunnels.node.config().network.clone(), key: [1; 32], password: [2; 16] };
         let (here, there) = duplex(1024);
-        tunnels
-            .open
-            .for_address(ServiceAddress::from(link.clone()).address, Choices { allow_weak: true, ..Choices::default() })
-            .unwrap()
-            .lock()
-            .await
-            .tunnel = Some(Tunnel::new(here.compat()));
+        let consent = Consent::name(&tunnels.node.watcher.company());
+        let choices = Choices { consent: Some(Arc::new(consent)), ..Choices::default() };
+        tunnels.open.for_address(ServiceAddress::from(link.clone()).address, &choices).unwrap().lock().await.tunnel =
+            Some(Tunnel::new(here.compat()));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (to, rates) = (Endpoint::Tcp(listener.local_addr().unwrap()), tunnels.rates.clone());

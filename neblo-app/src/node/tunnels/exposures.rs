@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::net::{self, Address, Listener};
+use neblo_behaviour::Handle;
+use neblo_behaviour::net::{Address, Listener, layers::PauseRule};
 use neblo_behaviour::protocol::interface::{Announcement, Failure};
 use neblo_behaviour::swarm::{Offer, OfferState};
 use parking_lot::{Mutex, MutexGuard};
@@ -21,7 +22,11 @@ use crate::{
         metadata::Metadata,
     },
     model::{self, ExposeOptions, ListedExposure, Pause, UnexposeRequest},
-    node::{failure, pauses::convert_pause, tunnels::Tunnels},
+    node::{
+        failure,
+        pauses::{check_chosen_pause, convert_pause},
+        tunnels::Tunnels,
+    },
     problem::{Code, NextStep, NodeProblem},
     streams::tunnel::Endpoint,
     tasks,
@@ -55,15 +60,14 @@ impl Exposure {
         Self { to: to.to_string(), secret: rand::random(), password: rand::random(), allow_weak, pause }
     }
 
-    /// Takes the choices of a later command. Asking for a pause takes back an earlier consent.
+    /// Takes the choices of a later command. Asking for a pause takes back an earlier consent, but a consent ends no pause.
     fn update(&mut self, later: &Self) {
-        let asks_for_pause = later.pause.is_some_and(|pause| pause != Pause::Never);
-        self.allow_weak = later.allow_weak || self.allow_weak && !asks_for_pause;
+        self.allow_weak = later.allow_weak || self.allow_weak && !later.pause.is_some_and(Pause::is_chosen);
         self.pause = later.pause.or(self.pause);
     }
 
-    fn choose_pause(&self) -> Option<net::Pause> {
-        convert_pause(self.pause.filter(|_| !self.allow_weak)?)
+    fn choose_pause(&self) -> PauseRule {
+        convert_pause(self.pause.unwrap_or_default())
     }
 
     fn link(&self, network: &str) -> ConnectLink {
@@ -82,6 +86,8 @@ impl Exposure {
     }
 }
 
+type SetPause = dyn Fn(&Handle, PauseRule) + Send + Sync;
+
 /// An exposed address that is served.
 struct Exposed {
     exposure: Exposure,
@@ -89,7 +95,7 @@ struct Exposed {
     /// `None` after a restart, until its random time has come or a command needs it.
     offer: Option<Offer>,
     server: Arc<TunnelServer>,
-    set_pause: Box<dyn Fn(Option<net::Pause>) + Send + Sync>,
+    set_pause: Box<SetPause>,
     is_paused: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
@@ -146,18 +152,14 @@ impl Tunnels {
         self.exposures.lock().values().filter(|exposed| exposed.exposure.allow_weak).count()
     }
 
-    /// Takes back the consent to weak anonymity of all exposed addresses. A row that a leader holds stays.
+    /// Takes back the consent to weak anonymity of all exposed addresses.
     pub(in crate::node) async fn withdraw_consent(&self) -> Result<(), NodeProblem> {
         if self.count_consents() == 0 {
             return Ok(());
         }
         for exposed in self.exposures.lock().values_mut().filter(|exposed| exposed.exposure.allow_weak) {
             exposed.exposure.allow_weak = false;
-            (exposed.set_pause)(exposed.exposure.choose_pause());
-            // An offer keeps the consent with which it began.
-            if exposed.offer.take_if(|offer| offer.state() != OfferState::Held).is_some() {
-                exposed.offer = Some(self.node.handle().offer(exposed.announcement.clone()));
-            }
+            (exposed.set_pause)(self.node.handle(), exposed.exposure.choose_pause());
         }
         self.save_exposures().await
     }
@@ -169,6 +171,9 @@ impl Tunnels {
             return Err(NodeProblem::usage("no service has port 0").advise("name the port on which yours listens"));
         }
         let key = to.to_string();
+        let saved_pause = self.exposures.lock().get(&key).and_then(|exposed| exposed.exposure.pause);
+        let pause = request.pause.or(saved_pause).unwrap_or_default();
+        check_chosen_pause(&self.node.watcher, "expose a service", pause)?;
         self.node.check_nodes("expose a service", request.allow_weak).await?;
         let is_new = self.start_exposing(Exposure::new(&to, request.allow_weak, request.pause))?;
         // Stops exposing the address if this fails, or if the caller goes away.
@@ -191,7 +196,8 @@ impl Tunnels {
         let mut all = self.exposures.lock();
         if let Some(existing) = all.get_mut(&exposure.to) {
             existing.exposure.update(&exposure);
-            (existing.set_pause)(existing.exposure.choose_pause());
+            let handle = self.node.choose_handle(existing.exposure.allow_weak);
+            (existing.set_pause)(&handle, existing.exposure.choose_pause());
             return Ok(false);
         }
         if all.len() >= MAX_EXPOSED {
@@ -200,12 +206,13 @@ impl Tunnels {
             );
         }
         let cannot = |failure| failure::explain("expose a service", &failure);
-        let (handle, address) = (self.node.handle(), Address::new(announcement.key(), Some(exposure.password)));
-        let listener = Listener::for_exposed_port(handle, &announcement, address).map_err(cannot)?;
+        let handle = self.node.choose_handle(exposure.allow_weak);
+        let address = Address::new(announcement.key(), Some(exposure.password));
+        let listener =
+            Listener::for_exposed_port(&handle, &announcement, address, exposure.choose_pause()).map_err(cannot)?;
         let server = Arc::new(TunnelServer::new(to, self.rates.clone(), handle.clock().clone()));
         let set_pause = Box::new(listener.control_pause());
         let is_paused = Box::new(listener.observe_pause());
-        set_pause(exposure.choose_pause());
         tasks::spawn(server.clone().accept_tunnels(listener));
         all.insert(exposure.to.clone(), Exposed { exposure, announcement, offer: None, server, set_pause, is_paused });
         Ok(true)
@@ -215,7 +222,7 @@ impl Tunnels {
     fn offer_exposure(&self, key: &str) -> Option<(Offer, CancellationToken)> {
         let mut all = self.exposures.lock();
         let exposed = all.get_mut(key)?;
-        let handle = self.node.handle().clone().with_weak_anonymity(exposed.exposure.allow_weak);
+        let handle = self.node.choose_handle(exposed.exposure.allow_weak);
         exposed.offer = Some(handle.offer(exposed.announcement.clone()));
         Some((handle.offer(exposed.announcement.clone()), exposed.server.stop().clone()))
     }
@@ -259,7 +266,8 @@ impl Tunnels {
         let describe = |exposed: &Exposed| {
             let state = exposed.offer.as_ref().map(Offer::state);
             let pause = exposed.exposure.pause.unwrap_or_default();
-            let allows_weak = exposed.exposure.allow_weak || self.node.allows_weak() == Some(true);
+            let allows_weak =
+                self.node.has_command_consent(exposed.exposure.allow_weak) || self.node.allows_weak() == Some(true);
             let link = exposed.exposure.link(&self.node.config().network);
             let exposed = model::Exposed {
                 link: link.to_string(),

@@ -1,24 +1,29 @@
-//! Holds calls and commands to the threat model's table "Below four people".
+//! Holds every command and public call, without options, to the threat model's rule "Below four people".
 //!
-//! Three people are online. Each probe first succeeds with their consent, and runs again without it. No relay leaves in between, so no
-//! broken path can pass for a pause.
+//! Two people are online: a user with a node and a program, and a friend who watches. Each probe first succeeds with the user's consent,
+//! and runs again without it. No relay leaves in between, so no broken path can pass for a pause.
 
-use std::collections::BTreeMap;
+mod inventory;
+
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::{LocalBoxFuture, join_all};
 use futures::{FutureExt, StreamExt};
-use neblo_behaviour::net::{self, ListenOptions, Pause};
+use libp2p::core::transport::{DialOpts, ListenerId, PortUse, Transport};
+use libp2p::{core::Endpoint, identity::Keypair};
 use neblo_behaviour::swarm::{Announcement, LookupEvent};
-use neblo_behaviour::{Handle, State};
+use neblo_behaviour::{Handle, State, gossip, net};
 use serde_json::Value;
 use tempfile::tempdir;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
+use self::Outcome::{Fails, GoesOn, Pauses, Waits, WaitsForCheck};
 use super::*;
 use crate::{
     harness::{Running, wait_until},
@@ -28,8 +33,7 @@ use crate::{
 /// A probe that must not get through has this long to do so. A handover can wait 15 s for its slot.
 const WATCHED_FOR: Duration = Duration::from_secs(18);
 
-/// The rows about changed files, which the node notices within this time.
-const SOURCE_ROWS: [&str; 2] = ["the revocation of what waits for its batch", "an edit, a new version or a renewal"];
+/// The node notices a changed file within this time.
 const SOURCES_CHECKED_WITHIN: Duration = Duration::from_secs(60);
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -37,20 +41,30 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Gets the number of its round.
 type Probe<'a> = Box<dyn Fn(usize) -> LocalBoxFuture<'a, Result<()>> + 'a>;
 
-/// Pairs the first cells of the table with their probes.
+/// What a probe does below four people.
+#[derive(Clone, Copy, PartialEq)]
+enum Outcome {
+    /// It fails, and gives the reason.
+    Fails,
+    /// It does not end, or fails with the reason.
+    Waits,
+    /// The same, also after the node has checked its files.
+    WaitsForCheck,
+    /// It does not get through. The other end learns no reason.
+    Pauses,
+    /// The threat model names it as an exception.
+    GoesOn,
+}
+
+/// Pairs the names of commands and calls with their outcome and their probe.
 macro_rules! probes {
-    ($round:ident; $($row:literal => $attempt:expr,)*) => {
-        [$(($row, Box::new(|$round: usize| async move {
+    ($round:ident; $($names:literal $outcome:ident => $attempt:expr,)*) => {
+        [$(($names, $outcome, Box::new(|$round: usize| async move {
             let _round = $round;
             let _result = $attempt;
             Ok(())
         }.boxed_local()) as Probe<'_>)),*]
     };
-}
-
-fn read_section() -> String {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/threat-model.md")).unwrap();
-    page.split("\n## ").find(|section| section.starts_with("Below four people")).unwrap().to_owned()
 }
 
 async fn run_command(node: &Node, args: &[&str]) -> Result<String> {
@@ -117,9 +131,8 @@ async fn open_through((_, started): &(Running, Value)) -> Result<TcpStream> {
     Ok(socket)
 }
 
-async fn serve_echo(handle: &Handle, name: &str, options: ListenOptions) -> Result<String> {
-    let mut listener = handle.listen_with(name, options).await?;
-    listener.ready().await?;
+async fn serve_echo(handle: &Handle, name: &str) -> Result<String> {
+    let mut listener = handle.listen(name).await?;
     let address = listener.address().to_string();
     tokio::spawn(async move {
         while let Ok(stream) = listener.accept_stream().await {
@@ -129,43 +142,71 @@ async fn serve_echo(handle: &Handle, name: &str, options: ListenOptions) -> Resu
     Ok(address)
 }
 
+/// Starts the friend's service. Returns its port, and the number of its callers.
+async fn start_counting_echo() -> Result<(String, Arc<AtomicUsize>)> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let port = listener.local_addr()?.port().to_string();
+    let callers = Arc::<AtomicUsize>::default();
+    let counted = callers.clone();
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            counted.fetch_add(1, Ordering::Relaxed);
+            tokio::spawn(echo(socket));
+        }
+    });
+    Ok((port, callers))
+}
+
+fn create_transport(handle: &Handle) -> Result<net::Transport> {
+    net::Transport::new(handle, &Keypair::generate_ed25519()).map_err(anyhow::Error::from_boxed)
+}
+
+/// Lets a transport listen until the test ends, and returns its address.
+async fn listen_on_transport(handle: &Handle) -> Result<net::Address> {
+    let mut transport = create_transport(handle)?.boxed();
+    transport.listen_on(ListenerId::next(), "/unix/probe.neblo".parse()?)?;
+    let address = transport.select_next_some().await.into_new_address().context("the transport does not listen")?;
+    tokio::spawn(transport.for_each_concurrent(None, async |event| {
+        if let Some((upgrade, _)) = event.into_incoming() {
+            let _connection = upgrade.await;
+            std::future::pending().await
+        }
+    }));
+    Ok(net::Address::try_from(&address)?)
+}
+
 fn create_announcement(number: usize) -> Announcement {
     Announcement { secret: [number as u8; 32], payload: b"probe".to_vec(), expiry_day: u32::MAX }
 }
 
-async fn check_probe(row: &str, outcome: &str, probe: &Probe<'_>) {
-    if outcome == "goes on" {
-        return probe(1).await.unwrap_or_else(|error| panic!("{row}: {error}"));
-    }
-    let watched_for = if SOURCE_ROWS.contains(&row) { SOURCES_CHECKED_WITHIN + WATCHED_FOR } else { WATCHED_FOR };
+async fn check_probe(names: &str, outcome: Outcome, probe: &Probe<'_>) {
+    let watched_for = if outcome == WaitsForCheck { SOURCES_CHECKED_WITHIN + WATCHED_FOR } else { WATCHED_FOR };
     let failure = match outcome {
-        "fails" => probe(1).await.expect_err(row).to_string(),
-        "waits" | "pauses" => match timeout(watched_for, probe(1)).await {
-            Ok(result) => result.expect_err(row).to_string(),
+        GoesOn => return probe(1).await.unwrap_or_else(|error| panic!("{names}: {error}")),
+        Fails => probe(1).await.expect_err(names).to_string(),
+        Waits | WaitsForCheck | Pauses => match timeout(watched_for, probe(1)).await {
+            Ok(result) => result.expect_err(names).to_string(),
             Err(_) => return,
         },
-        other => panic!("{row}: {other} is no outcome"),
     };
     let has_reason = failure.contains("fewer than 4") || failure.contains("at least 4");
-    assert!(has_reason || outcome == "pauses", "{row}: {failure}");
+    assert!(has_reason || outcome == Pauses, "{names}: {failure}");
 }
 
 #[test]
 #[ignore = "runs in .ci/long-tests"]
-fn each_call_and_command_does_what_the_table_says() {
-    let section = read_section();
-    for command in neblo_app::cli::command().get_subcommands().map(|command| command.get_name()) {
-        assert!(section.contains(&format!("`neblo {command}")), "the section lacks {command}");
-    }
-    let rows = section.lines().filter_map(|line| line.strip_prefix("| ")).skip(1).map(|line| line.split(" |"));
-    let table: BTreeMap<_, _> = rows.map(|mut cells| (cells.next().unwrap(), cells.next().unwrap().trim())).collect();
-
+fn no_command_or_call_without_options_shows_the_friend_anything_new() {
     run_test(async {
         let circle = Circle::start(2);
-        let host = circle.embed().await;
-        let (friend, user, handle) = (&circle.nodes[0], &circle.nodes[1], host.handle());
-        set_consent(friend, true).await?;
-        set_consent(user, true).await?;
+        let (friend, user) = (&circle.nodes[0], &circle.nodes[1]);
+        let invited = user.run(&["invite", "--mine", "--json"]).expect(0).json();
+        let host = circle.embed_with(invited[0]["code"].as_str().unwrap()).await;
+        let handle = host.handle();
+        handle.watch().await?.wait_for(|now| now.members.len() == 3).await?;
+        for node in [friend, user] {
+            wait_until(HANG_LIMIT, "all have met", || (node.status()["subgroup"]["members"] == 3).then_some(()));
+            set_consent(node, true).await?;
+        }
         handle.allow_weak_anonymity().await?;
         handle.ready().await?;
         let caller = &circle.open(0).await;
@@ -173,7 +214,8 @@ fn each_call_and_command_does_what_the_table_says() {
         run_command(friend, &["keep", "10MB"]).await?;
         wait_until(HANG_LIMIT, "the keeper is known", || (user.status()["keepers_here"] == 1).then_some(()));
 
-        let exposed = friend.run(&["expose", &start_shell(), "--json"]).expect(0).json().remove(0);
+        let (friends_port, callers) = start_counting_echo().await?;
+        let exposed = friend.run(&["expose", &friends_port, "--json"]).expect(0).json().remove(0);
         let link = exposed["link"].as_str().unwrap();
         let address: &net::Address = &exposed["address"].as_str().unwrap().parse()?;
         let named = caller.listen("named").await?;
@@ -185,6 +227,7 @@ fn each_call_and_command_does_what_the_table_says() {
         let files = &files;
         let locate = |name: String| user.data_dir.with_file_name(name);
         let mut hidden = Vec::new();
+        let mut folders = Vec::new();
         for round in 0..2 {
             // The consent of a command must end with the node's.
             publish(user, &format!("edited{round}"), "--allow-weak").await?;
@@ -197,122 +240,154 @@ fn each_call_and_command_does_what_the_table_says() {
             for name in ["now", "batch", "gone"] {
                 hidden.push(publish(user, &format!("hidden-{name}{round}"), "--later").await?);
             }
+            let folder = locate(format!("friends{round}"));
+            fs::create_dir(&folder)?;
+            fs::write(folder.join("inside"), format!("inside{round}"))?;
+            folders.push(run_command(friend, &["publish", folder.to_str().unwrap(), "--unlisted"]).await?);
         }
-        let hidden = &hidden;
+        let (hidden, folders) = (&hidden, &folders);
         assert_ne!(user.status()["saved_consents"], 0);
 
         let token = run_command(user, &["grant", "probe", "--dial", link]).await?;
         let with_token = &neblo_client::Node::open_with_token(&token).await?.dial(link).await?;
         let without_token = &program.dial(link).await?;
-        let plain = &handle.dial(address).await?;
-        let pausing = &handle.clone().with_dial_pause(Pause::NewCallers).dial(address).await?;
-        let cutting = handle.clone().with_dial_pause(Pause::AllTraffic).dial(address).await?;
+        let dialled = &handle.dial(address).await?;
         let start = |args: &[&str]| Running::start(neblo().args(args).stderr(Stdio::null()), user);
         let port = &start(&["connect", link]);
-        let pausing_port = &start(&["connect", link, "--pause"]);
         let proxy = &start(&["proxy", link]);
 
-        let plain_service = &serve_echo(handle, "plain", ListenOptions::default()).await?;
-        let waiting_service = &serve_echo(handle, "waiting", ListenOptions::waiting(Pause::NewCallers)).await?;
-        let cutting_service = serve_echo(handle, "cutting", ListenOptions::waiting(Pause::AllTraffic)).await?;
+        let service = &serve_echo(handle, "plain").await?;
+        // A listener with a connection keeps its row, so the two pause in different ways.
+        let busy_service = &serve_echo(handle, "busy").await?;
+        let transport = &listen_on_transport(handle).await?;
         let exposed_port = &run_command(user, &["expose", &start_shell()]).await?;
-        let waiting_port = &run_command(user, &["expose", &start_shell(), "--pause"]).await?;
         let listener = program.listen("program").await?;
         listener.ready().await?;
         let program_service = listener.address();
+        let _exit = gossip::join(handle, "news", gossip::Options::default())?;
+        let offer = &handle.offer(create_announcement(9));
+        tokio::spawn(handle.serve("single", async |_| ()).await?);
 
-        let accepted = &caller.dial(waiting_service).await?;
-        let accepted_and_cut = &caller.dial(&cutting_service).await?;
+        let accepted = &caller.dial(busy_service).await?;
         let token_stream = &Mutex::new(with_token.open_stream().await?);
-        let pausing_stream = &Mutex::new(pausing.open_stream().await?);
-        let cutting_stream = &Mutex::new(cutting.open_stream().await?);
+        let dialled_stream = &Mutex::new(dialled.open_stream().await?);
         let proxy_stream = &Mutex::new(open_through(proxy).await?);
         let board = &handle.topic("board")?;
         let receipts = &futures::future::try_join_all(["a", "b", "c", "d"].map(|text| board.post(text))).await?;
+        let programs_board = &program.topic("board");
+        let posts = ["e", "f", "g", "h"].map(|text| programs_board.post(text));
+        let programs_receipts = &futures::future::try_join_all(posts).await?;
         let hit = &wait_until(HANG_LIMIT, "the listener is listed", || {
             handle.catalogue().list().into_iter().find(|hit| *hit.payload == *b"named")
         });
+        let find = || handle.find(b"named".to_vec(), 1, |_| true);
 
         let probes = probes! { round;
-            "`neblo publish`" => publish(user, &format!("now{round}"), "--no-copies").await?,
-            "`neblo publish`" => publish(user, &format!("later{round}"), "--later").await?,
-            "`neblo get`, `neblo list LINK`" => fetch(user, &files[round]).await?,
-            "`neblo search`, `neblo browse`" => run_command(user, &["search", "file0"]).await?,
-            "`neblo search`, `neblo browse`" => run_command(user, &["browse"]).await?,
-            "a file that you have published" => fetch(friend, &files[2 + round]).await?,
-            "`neblo unpublish`" => run_command(user, &["unpublish", &files[4 + round]]).await?,
-            "`neblo unpublish`" => run_command(user, &["unpublish", &hidden[3 * round], "--now"]).await?,
-            "`neblo unpublish --later`" => run_command(user, &["unpublish", &hidden[3 * round + 1], "--later"]).await?,
-            "the revocation of what waits for its batch" => delete_hidden(user, friend, &format!("hidden-gone{round}")).await?,
-            "an edit, a new version or a renewal" => {
+            "neblo publish" Fails => publish(user, &format!("now{round}"), "--json").await?,
+            "neblo publish" Fails => publish(user, &format!("later{round}"), "--later").await?,
+            "neblo publish" Pauses => fetch(friend, &files[2 + round]).await?,
+            "neblo publish" WaitsForCheck => {
                 fs::write(locate(format!("edited{round}")), "another text")?;
                 wait_for_listing(friend, &format!("edited{round}"), false).await?;
             },
-            "an edit, a new version or a renewal" => {
+            "neblo publish" WaitsForCheck => {
                 fs::write(locate(format!("followed{round}/added{round}")), "another text")?;
                 wait_for_listing(friend, &format!("added{round}"), true).await?;
             },
-            "a deletion" => {
+            "neblo get" Fails => fetch(user, &files[round]).await?,
+            "neblo list" Fails => run_command(user, &["list", &folders[round]]).await?,
+            "neblo search" GoesOn => run_command(user, &["search", "file0"]).await?,
+            "neblo browse" GoesOn => run_command(user, &["browse"]).await?,
+            "neblo unpublish" GoesOn => {
+                run_command(user, &["unpublish", &files[4 + round]]).await?;
+                wait_for_listing(friend, &format!("file{}", 4 + round), false).await?;
+            },
+            "neblo unpublish" GoesOn => run_command(user, &["unpublish", &hidden[3 * round], "--now"]).await?,
+            "neblo unpublish" Fails => run_command(user, &["unpublish", &hidden[3 * round + 1], "--later"]).await?,
+            "neblo unpublish" WaitsForCheck => delete_hidden(user, friend, &format!("hidden-gone{round}")).await?,
+            "neblo unpublish" GoesOn => {
                 fs::remove_file(locate(format!("deleted{round}")))?;
                 wait_for_listing(friend, &format!("deleted{round}"), false).await?;
             },
-            "starting `neblo expose` or `neblo connect`" => run_command(user, &["expose", &start_shell()]).await?,
-            "starting `neblo expose` or `neblo connect`" => run_command(user, &["connect", link, "-"]).await?,
-            "an exposed port, or a running `neblo connect`" => caller.dial(exposed_port).await?,
-            "an exposed port, or a running `neblo connect`" => ping_port(port).await?,
-            "their new connections, with `--pause`" => caller.dial(waiting_port).await?,
-            "their new connections, with `--pause`" => ping_port(pausing_port).await?,
-            "`neblo proxy`, `neblo visit`" => ping(open_through(proxy).await?).await?,
-            "`neblo proxy`, `neblo visit`" => ping(&mut *proxy_stream.lock().await).await?,
-            "`dial`, `dial_name`, `open`" => handle.dial(address).await?,
-            "`dial`, `dial_name`, `open`" => program.dial(link).await?,
-            "`dial`, `dial_name`, `open`" => handle.dial_name("named").await?,
-            "`dial`, `dial_name`, `open`" => handle.open("named").await?,
-            "a dialled connection" => ping(plain.open_stream().await?).await?,
-            "a dialled connection" => ping(without_token.open_stream().await?).await?,
-            "its new streams, with a token" => ping(with_token.open_stream().await?).await?,
-            "its new streams, with `with_dial_pause`" => ping(pausing.open_stream().await?).await?,
-            "`listen`, `serve`" => handle.listen(&format!("listen{round}")).await?,
-            "`listen`, `serve`" => handle.serve(&format!("serve{round}"), async |_| ()).await?,
-            "a plain listener that has started" => caller.dial(plain_service).await?,
-            "a waiting listener" => caller.dial(waiting_service).await?,
-            "a waiting listener" => caller.dial(program_service).await?,
-            "all that is open, with the pause `NewCallers`" => ping(accepted.open_stream().await?).await?,
-            "all that is open, with the pause `NewCallers`" => ping(&mut *pausing_stream.lock().await).await?,
-            "all that is open, with the pause `NewCallers`" => ping(&mut *token_stream.lock().await).await?,
-            "the same with `AllTraffic`" => ping(accepted_and_cut.open_stream().await?).await?,
-            "the same with `AllTraffic`" => ping(&mut *cutting_stream.lock().await).await?,
-            "`post`, `post_later`" => board.post("now").await?,
-            "`post`, `post_later`" => program.topic("board").post("now").await?,
-            "`post`, `post_later`" => board.post_later("later").await?,
-            "a topic's `withdraw`, `withdraw_later`" => board.withdraw(receipts[round].token()).await?,
-            "a topic's `withdraw`, `withdraw_later`" => board.withdraw_later(receipts[2 + round].token()).await?,
-            "`offer`" => handle.offer(create_announcement(round)).wait_until_held(HANG_LIMIT).await?,
-            "`announce`, `lookup`, `connect`" => handle.announce(create_announcement(2 + round), false).await?,
-            "`announce`, `lookup`, `connect`" => handle.connect(hit, false).await?,
-            "`announce`, `lookup`, `connect`" => {
+            "neblo expose" Fails => run_command(user, &["expose", &start_shell()]).await?,
+            "neblo expose" Pauses => caller.dial(exposed_port).await?,
+            "neblo connect" Fails => run_command(user, &["connect", link, "-"]).await?,
+            "neblo connect" Pauses => ping_port(port).await?,
+            "neblo proxy" Pauses => ping(open_through(proxy).await?).await?,
+            "neblo proxy" Pauses => ping(&mut *proxy_stream.lock().await).await?,
+            "neblo grant" Fails => ping(with_token.open_stream().await?).await?,
+            "neblo grant" GoesOn => ping(&mut *token_stream.lock().await).await?,
+
+            "client Node::dial" Waits => program.dial(link).await?,
+            "client Connection::open_stream" Fails => ping(without_token.open_stream().await?).await?,
+            "client Node::listen" Pauses => caller.dial(program_service).await?,
+            "client Listener::ready" Waits => program.listen(&format!("program{round}")).await?.ready().await?,
+            "client Topic::post" Waits => programs_board.post("now").await?,
+            "client Topic::post_later" Waits => programs_board.post_later("later").await?,
+            "client Topic::withdraw" Waits => programs_board.withdraw(&programs_receipts[round].withdrawal_token).await?,
+            "client Topic::withdraw_later" Waits => programs_board.withdraw_later(&programs_receipts[2 + round].withdrawal_token).await?,
+
+            "behaviour Handle::ready" Waits => handle.ready().await?,
+            "behaviour Handle::dial" Waits => handle.dial(address).await?,
+            "behaviour Handle::dial_name" Waits => handle.dial_name("named").await?,
+            "behaviour Handle::open" Waits => handle.open("named").await?,
+            "behaviour Connection::open_stream" Waits => ping(dialled.open_stream().await?).await?,
+            "behaviour Connection::open_stream" GoesOn => ping(&mut *dialled_stream.lock().await).await?,
+            "behaviour Handle::listen" Waits => handle.listen(&format!("listen{round}")).await?,
+            "behaviour Handle::listen" Pauses => caller.dial(service).await?,
+            "behaviour Handle::listen" Pauses => caller.dial(busy_service).await?,
+            "behaviour Handle::listen" GoesOn => ping(accepted.open_stream().await?).await?,
+            "behaviour Listener::ready" Waits => {
+                handle.listen_with(&format!("early{round}"), net::ListenOptions::at_once()).await?.ready().await?
+            },
+            "behaviour Transport::new" Pauses => caller.dial(&transport.to_string()).await?,
+            "behaviour Transport::new" Waits => {
+                let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
+                create_transport(handle)?.dial(transport.to_multiaddr(), options)?.await?
+            },
+            "behaviour Handle::serve" Waits => handle.serve(&format!("serve{round}"), async |_| ()).await?,
+            "behaviour Handle::serve" Pauses => handle.clone().with_weak_anonymity(true).open("single").await?,
+            "behaviour Topic::post" Waits => board.post("now").await?,
+            "behaviour Topic::post_later" Waits => board.post_later("later").await?,
+            "behaviour Topic::withdraw" Waits => board.withdraw(receipts[round].token()).await?,
+            "behaviour Topic::withdraw_later" Waits => board.withdraw_later(receipts[2 + round].token()).await?,
+            "behaviour Handle::offer" Waits => handle.offer(create_announcement(round)).wait_until_held(HANG_LIMIT).await?,
+            "behaviour Offer::wait_until_held" Fails => offer.wait_until_held(Duration::ZERO).await?,
+            "behaviour Handle::announce" Fails => handle.announce(create_announcement(2 + round), false).await?,
+            "behaviour Handle::connect" Fails => handle.connect(hit, false).await?,
+            "behaviour Handle::connect_early" Fails => handle.connect_early(hit, false, b"early").await?,
+            "behaviour Finder::connect" Fails => find().with_hits(vec![hit.clone()]).connect(&[]).await.context("no hit")?.1?,
+            "behaviour Handle::lookup" Fails => {
                 if let Some(LookupEvent::Failed(failure)) = handle.lookup(b"named".to_vec(), 1, WATCHED_FOR, false).next().await { bail!(failure); }
             },
-            "messages on the ring" => handle.send(1, 2000, "anybody".into(), Vec::new()).await?,
-            "calls `without_anonymity`" => handle.clone().without_anonymity().listen(&format!("open{round}")).await?,
+            "behaviour Handle::send" GoesOn => handle.send(1, 2000, "anybody".into(), Vec::new()).await?,
+            "behaviour Handle::without_anonymity" GoesOn => handle.clone().without_anonymity().listen(&format!("open{round}")).await?,
         };
-        assert!(table.keys().all(|row| probes.iter().any(|(probed, _)| probed == row)), "a row has no probe");
-        join_all(
-            probes.iter().map(async |(row, probe)| {
-                probe(0).await.unwrap_or_else(|error| panic!("{row}, with consent: {error}"))
-            }),
-        )
-        .await;
+        let probed: BTreeSet<_> = probes.iter().map(|(names, ..)| (*names).to_owned()).collect();
+        assert_eq!(probed, inventory::list_probed());
+        let with_consent = probes.iter().map(async |(names, _, probe)| {
+            probe(0).await.unwrap_or_else(|error| panic!("{names}, with consent: {error}"));
+        });
+        join_all(with_consent).await;
 
         set_consent(user, false).await?;
         assert_eq!(user.status()["saved_consents"], 0);
         handle.refuse_weak_anonymity().await?;
-        assert!(handle.states().any(async |state| matches!(state, State::TooFewPeople { .. })).await);
+        assert!(handle.states().any(async |state| matches!(state, State::TooFewPeople { people: 2, .. })).await);
         wait_until(HANG_LIMIT, "the status names the pause", || {
-            (user.run(&["status"]).stdout.contains("it pauses until 4 are online") && cutting.is_resuming())
-                .then_some(())
+            user.run(&["status"]).stdout.contains("it pauses until 4 are online").then_some(())
         });
-        join_all(probes.iter().map(|(row, probe)| check_probe(row, table[row], probe))).await;
+        let callers_before = callers.load(Ordering::Relaxed);
+        let list_rows = || BTreeSet::from_iter(handle.catalogue().list().into_iter().map(|hit| hit.key));
+        let rows_before = list_rows();
+        join_all(probes.iter().map(|(names, outcome, probe)| check_probe(names, *outcome, probe))).await;
+
+        assert_eq!(callers.load(Ordering::Relaxed), callers_before, "the friend's service has had a new caller");
+        let new_rows = handle.catalogue().list().into_iter().filter(|hit| !rows_before.contains(&hit.key));
+        for payload in new_rows.map(|hit| String::from_utf8_lossy(&hit.payload).into_owned()) {
+            let names = ["now1", "later1", "added1", "listen1", "early1", "program1", "serve1", "probe"];
+            assert!(!names.iter().any(|name| payload.contains(name)), "the catalogue shows {payload}");
+        }
         Ok(())
     });
 }

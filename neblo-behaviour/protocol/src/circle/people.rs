@@ -76,6 +76,11 @@ impl<P: Peer> People<P> {
         self.0.as_ref().is_none_or(|nodes| nodes.contains_key(&peer))
     }
 
+    /// Lists the peers that have a pass. An open network has none.
+    pub(crate) fn list(&self) -> impl Iterator<Item = P> {
+        self.0.iter().flat_map(|nodes| nodes.keys().copied())
+    }
+
     /// Returns the owner of a peer's limits.
     pub fn party(&self, peer: P) -> Party<P> {
         self.find(peer).map_or(Party::Node(peer), |lineage| Party::Person(lineage.name_person()))

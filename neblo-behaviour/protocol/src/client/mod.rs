@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use incoming_streams::IncomingStreams;
-use publications::Publications;
+use publications::{Publication, Publications};
 use publisher::PublishRequest;
 use requester::{OpenLookup, PendingStream};
 use visibility::Visibility;
@@ -95,6 +95,8 @@ pub struct Client<P> {
 
     // As a publisher:
     publications: Publications,
+    /// Publications that it neither serves nor renews, because too few people are online.
+    paused: BTreeMap<PublicationId, Publication>,
     /// Unanswered announcements and renewals by request number.
     unanswered: BTreeMap<u64, PublishRequest>,
     withdrawals: Withdrawals<P>,
@@ -136,6 +138,7 @@ impl<P: Peer> Client<P> {
             renew_every: lasts / 3 * 2,
             second_path,
             publications: Publications::default(),
+            paused: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             withdrawals: Withdrawals::default(),
             new_until: BTreeMap::new(),

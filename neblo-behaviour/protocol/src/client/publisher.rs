@@ -72,12 +72,15 @@ impl<P: Peer> Client<P> {
             // Later changes do not count. Otherwise, the first leader could use the registration for as long as leaders change.
             self.publications
                 .change_all(|publication| publication.exposed_since = publication.exposed_since.or(Some(now)));
+            for publication in self.paused.values_mut() {
+                publication.exposed_since.get_or_insert(now);
+            }
         }
     }
 
     /// Returns the number of publications, and of those that a leader holds.
     pub fn publications(&self) -> (usize, usize) {
-        (self.publications.len(), self.publications.stored())
+        (self.publications.len() + self.paused.len(), self.publications.stored())
     }
 
     /// Publishes an announcement.
@@ -93,6 +96,7 @@ impl<P: Peer> Client<P> {
         announcement.check(ctx.unix)?;
         let key = ctx.keys.public(&announcement.secret);
         let id = publication_id(&key, announcement.expiry_day, &announcement.payload);
+        self.resume(ctx, id, may_send);
         if let Some(publication) = self.publications.get(id) {
             if publication.is_stored() {
                 ctx.emit(ClientEvent::Answer(token, Answer::Announced(id)));
@@ -108,7 +112,7 @@ impl<P: Peer> Client<P> {
             self.announce_due(ctx);
             return Ok(());
         }
-        if self.publications.len() >= MAX_OWN_PUBLICATIONS {
+        if self.publications.len() + self.paused.len() >= MAX_OWN_PUBLICATIONS {
             return Err(Failure::Overloaded);
         }
         let registration = match ctx.paths.people().is_circle() {
@@ -137,7 +141,7 @@ impl<P: Peer> Client<P> {
 
     /// Withdraws a publication. The client repeats that until a leader confirms it.
     pub fn withdraw(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
-        let Some(publication) = self.publications.remove(id) else { return };
+        let Some(publication) = self.publications.remove(id).or_else(|| self.paused.remove(&id)) else { return };
         // In a circle, a row of an earlier run may wait under the same registration.
         if publication.may_send || ctx.paths.people().is_circle() {
             publication.registrations().for_each(|registration| self.withdrawals.add(registration));
@@ -151,14 +155,39 @@ impl<P: Peer> Client<P> {
 
     /// Forgets a publication, and tells no leader.
     pub(crate) fn abandon(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
-        let Some(publication) = self.publications.remove(id) else { return };
+        self.paused.remove(&id);
+        self.take_silently(ctx, id, &Failure::Gone);
+    }
+
+    /// Sets a publication aside, and tells no leader. To others, its publisher seems to have gone.
+    pub(crate) fn pause(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId, members: usize) {
+        if let Some(publication) = self.take_silently(ctx, id, &Failure::TooWeak { members }) {
+            self.paused.insert(id, publication);
+        }
+    }
+
+    /// Serves a paused publication again, and asks the leader whether it still has it.
+    pub(crate) fn resume(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId, may_send: bool) {
+        let Some(mut publication) = self.paused.remove(&id) else { return };
+        publication.may_send = may_send;
+        PATHS.into_iter().for_each(|purpose| publication.forget_leader(purpose));
+        self.publications.insert(id, publication);
+        self.visibility.open_path(ctx, Purpose::Publishing);
+        // One renewal then names all that resume together.
+        self.schedule_check(ctx);
+    }
+
+    /// Removes a publication without a word to its leader. The commands that wait for it fail.
+    fn take_silently(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId, why: &Failure) -> Option<Publication> {
+        let mut publication = self.publications.remove(id)?;
         // The answer to one of these would cause a withdrawal.
         for request in self.unanswered.values_mut() {
-            request.registrations.retain(|registration| *registration != publication.registration);
+            request.registrations.retain(|registration| publication.registrations().all(|own| own != *registration));
         }
-        for token in publication.tokens {
-            ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Gone)));
+        for token in std::mem::take(&mut publication.tokens) {
+            ctx.emit(ClientEvent::Answer(token, Answer::Failed(why.clone())));
         }
+        Some(publication)
     }
 
     /// Cancels a command that waits for an announcement.

@@ -49,8 +49,8 @@ pub enum Command<P> {
         /// Peers that the application has found, before or after subscribing.
         known: Vec<Contact<P>>,
     },
-    /// Publish, search and connect as if every command accepted weak anonymity, whenever the subgroup has fewer than four members. No
-    /// answer follows.
+    /// Publish, search and connect as if every command accepted weak anonymity, whenever the subgroup has fewer than four members and
+    /// all of them are known now. No answer follows.
     AllowWeak,
     /// Leave the ring and the subgroup properly. Ends with `Ok`.
     Leave { token: Token },
@@ -228,6 +228,13 @@ pub enum Command<P> {
     },
     /// Stop serving a publication as if this node had gone. In a circle, its row stays for days (design D31). No answer follows.
     Abandon { publication: PublicationId },
+    /// Do the same as `AllowWeak`, among the members that a saved consent names. No answer follows.
+    #[doc(hidden)]
+    SetConsent { consent: super::Consent },
+    /// Neither serve nor renew a publication, until `Resume` or another `Announce`. It can still be withdrawn. No answer follows.
+    Pause { publication: PublicationId },
+    /// Undo `Pause`. No answer follows.
+    Resume { publication: PublicationId },
     /// Set whether this node should be a client, which owns no range (design D48). No answer follows.
     SetClientMode { is_client: bool },
 }

@@ -51,7 +51,10 @@ pub struct Details {
     /// The computers of those people. A member that was just removed is still listed, but belongs to nobody.
     #[doc(hidden)]
     pub computers: Option<usize>,
-    /// Whether the application accepts weak anonymity for all its commands.
+    /// The other members, whom a consent may name.
+    #[doc(hidden)]
+    pub company: super::Company,
+    /// Whether the application accepts weak anonymity for all its commands, among those who are online now.
     #[doc(hidden)]
     pub allows_weak: bool,
     /// Its posts and withdrawals for a batch that have a handle's consent to weak anonymity. It may repeat them among fewer than four.

@@ -3,6 +3,7 @@
 mod answer;
 mod catalogue;
 mod command;
+mod consent;
 mod copies;
 mod details;
 mod event;
@@ -16,6 +17,8 @@ mod topics;
 pub use answer::{Answer, Failure};
 pub use catalogue::{CatalogueState, ShelfRow};
 pub use command::{Command, Search};
+#[doc(hidden)]
+pub use consent::{Company, Consent};
 pub use copies::{MAX_COPIES, originals, placement};
 pub(crate) use copies::{lost_copy, shift_range};
 pub use details::Details;

@@ -109,6 +109,13 @@ pub(super) trait Anonymity<P: Peer>: Sync {
                 node.call_open_client(step, |client, ctx| client.withdraw(ctx, publication));
                 Node::answer(step, token, Answer::Ok);
             }
+            Command::Pause { publication } => {
+                let members = node.paths.anonymity_set();
+                part!(node, step, over_paths | ctx | node.client.pause(ctx, publication, members));
+            }
+            Command::Resume { publication } => {
+                part!(node, step, over_paths | ctx | node.client.resume(ctx, publication, true));
+            }
             Command::Lookup { token, query, limit, window, allow_weak } => {
                 let (set, search) = (node.prepare_anonymity_set(step), Search { query, limit, window });
                 let look_up =
@@ -194,7 +201,7 @@ impl<P: Peer> Node<P> {
     /// Returns the current anonymity set of this peer's paths. An application that accepts weak anonymity finds any set large enough.
     pub(super) fn anonymity_set(&self) -> AnonymitySet {
         let has_subgroup = self.subgroups.home().is_some() && self.paths.has_view();
-        let least = if self.allows_weak { AnonymitySet::LEAST } else { 0 };
+        let least = if self.allows_weak() { AnonymitySet::LEAST } else { 0 };
         AnonymitySet { known: has_subgroup, members: self.paths.anonymity_set().max(least) }
     }
 }

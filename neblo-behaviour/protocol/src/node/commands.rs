@@ -21,13 +21,9 @@ impl<P: Peer> Node<P> {
             Command::CreateRing { token, known } => self.create_ring(step, token, known),
             Command::Rejoin { token, known } => self.rejoin(step, token, known),
             Command::AddKnownPeers { known } => self.add_known_peers(step, known),
-            Command::AllowWeak | Command::RefuseWeak => {
-                self.allows_weak = matches!(command, Command::AllowWeak);
-                if !self.allows_weak {
-                    part!(self, step, |ctx| self.topics.withdraw_consent(ctx));
-                }
-                self.mechanism.on_members_changed(self, step, false);
-            }
+            Command::AllowWeak => self.renew_consent(step),
+            Command::SetConsent { consent } => self.set_consent(step, Some(consent)),
+            Command::RefuseWeak => self.set_consent(step, None),
             Command::Leave { token } => self.leave(step, token),
             Command::Send { token, recipients, port, to, payload } => {
                 let result = check_port(port).and_then(|()| {
@@ -67,6 +63,8 @@ impl<P: Peer> Node<P> {
             Command::Respond { ask, payload } => self.respond(step, ask, payload),
             Command::Announce { .. }
             | Command::Withdraw { .. }
+            | Command::Pause { .. }
+            | Command::Resume { .. }
             | Command::Lookup { .. }
             | Command::Connect { .. }
             | Command::AnnounceOpenly { .. }

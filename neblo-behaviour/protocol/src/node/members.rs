@@ -34,6 +34,7 @@ impl<P: Peer> Node<P> {
         let mut members: Vec<P> = members.map(|member| member.contact.peer).collect();
         members.sort_unstable();
         let before = std::mem::replace(&mut self.fellow_members, members);
+        self.notice_newcomers(step);
         self.update_open_servers(step, &before);
         self.obstacles.review_soon();
         let refresh = leader || self.subgroups.leads() || self.is_connected_to_changed(&before);

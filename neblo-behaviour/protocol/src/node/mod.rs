@@ -45,6 +45,7 @@ mod catalogue;
 mod commands;
 mod connections;
 mod connectivity;
+mod consent;
 mod events;
 mod frame;
 mod input;
@@ -76,12 +77,13 @@ use std::time::Duration;
 use rand::Rng;
 
 use super::catalogue::Catalogue;
+use super::circle::People;
 use super::client::Client;
 use super::config::Config;
 use super::connectivity::Connectivity;
 use super::context::{Contact, Peer, Time};
 use super::directory::Directory;
-use super::interface::Event;
+use super::interface::{Consent, Event};
 use super::line::Line;
 use super::link::{DialFailure, Links};
 use super::messaging::Messaging;
@@ -260,8 +262,10 @@ pub struct Node<P: Peer> {
     // Subgroups
     /// Whether this peer is a guest elsewhere only until its own subgroup is large enough.
     guest_for_now: bool,
-    /// Whether the application accepts weak anonymity for all its commands.
-    allows_weak: bool,
+    /// Among whom the application accepts weak anonymity for all its commands.
+    consent: Option<Consent>,
+    /// The circle at the last change of members.
+    people_before: People<P>,
     /// Members that the application wants no first relay from.
     avoided_by_application: Vec<P>,
     /// Members that have said that they serve without hiding.
@@ -316,6 +320,7 @@ impl<P: Peer> Node<P> {
             subgroups.enter_circle(&*keys, circle);
         }
         let mut paths = Paths::new(path_config, me);
+        let people_before = subgroups.people();
         paths.set_people(subgroups.people());
         Self {
             keys,
@@ -347,7 +352,8 @@ impl<P: Peer> Node<P> {
             offer_rates: Rates::new(OFFERS_PER_NEIGHBOUR),
 
             guest_for_now: false,
-            allows_weak: false,
+            consent: None,
+            people_before,
             avoided_by_application: Vec::new(),
             open_servers: BTreeSet::new(),
             fellow_members: Vec::new(),

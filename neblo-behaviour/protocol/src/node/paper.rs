@@ -65,6 +65,8 @@ impl<P: Peer> Anonymity<P> for PaperPaths {
                 part!(node, step, |ctx| node.paper.withdraw(ctx, publication));
                 Node::answer(step, token, Answer::Ok);
             }
+            Command::Pause { publication } => part!(node, step, |ctx| node.paper.pause(ctx, publication)),
+            Command::Resume { publication } => part!(node, step, |ctx| node.paper.resume(ctx, publication)),
             Command::Lookup { token, query, limit, window, allow_weak } => {
                 let search = Search { query, limit, window };
                 let look_up = part!(node, step, |ctx| node.paper.look_up(ctx, token, allow_weak, search));

@@ -98,11 +98,12 @@ impl<P: Peer> Node<P> {
             None => self.paths.carriers(),
         };
         let members = home.iter().flat_map(|home| home.list.members.iter()).map(|member| member.contact.peer);
+        let allows_weak = self.allows_weak();
         // The leader of the only subgroup has its paths there, once it needs them.
         let leads_all = self.subgroups.leads()
             && self.subgroups.largest_other() == 0
-            && (self.allows_weak || self.find_relay_shortage().is_none())
-            && self.subgroups.people().count(members) >= if self.allows_weak { 1 } else { AnonymitySet::LEAST }
+            && (allows_weak || self.find_relay_shortage().is_none())
+            && self.subgroups.people().count(members) >= if allows_weak { 1 } else { AnonymitySet::LEAST }
             && home.is_some_and(|home| home.list.members.len() >= 2);
         let can_hide = is_hidden || leads_all || future_set.is_some_and(|members| members >= AnonymitySet::LEAST);
         let has_leader = self.subgroups.has_leader() && !self.catalogue.awaits_leader();
@@ -162,7 +163,8 @@ impl<P: Peer> Node<P> {
             relay_shortage: self.find_relay_shortage(),
             people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
             computers: self.config.circle.as_ref().map(|_| self.fellow_members.iter().filter(is_admitted).count()),
-            allows_weak: self.allows_weak,
+            company: self.describe_company(),
+            allows_weak: self.allows_weak(),
             weak_posts: self.topics.count_weak_records(),
             exclusion: self.find_exclusion(),
             is_behind: self.catalogue.is_behind() || self.topics.is_behind(),

@@ -61,7 +61,7 @@ impl<P: Peer> Node<P> {
 
     /// Returns whether the subgroup is too small, and the user has agreed to that. This standing consent covers nothing else.
     pub(super) fn is_small_and_trusted(&self, set: AnonymitySet) -> bool {
-        self.allows_weak && set.known && self.paths.anonymity_set() < AnonymitySet::LEAST
+        self.allows_weak() && set.known && self.paths.anonymity_set() < AnonymitySet::LEAST
     }
 
     /// Takes no first relay from holders, from open servers, nor from those whom the application has named.

@@ -44,7 +44,7 @@ impl Own {
     }
 
     fn content(&self, id: &PublicationId) -> Option<&OwnContent> {
-        self.place(id).ok().and_then(|at| self.contents.get(at))
+        self.place(id).ok().and_then(|at| self.contents.get(at)).filter(|content| !content.is_paused)
     }
 
     fn content_mut(&mut self, id: &PublicationId) -> Option<&mut OwnContent> {
@@ -75,6 +75,7 @@ pub(super) struct OwnContent {
     /// Whether the leader has confirmed it.
     stored: bool,
     sent: bool,
+    is_paused: bool,
 }
 
 impl OwnContent {
@@ -133,6 +134,7 @@ impl<P: Peer> Paper<P> {
         announcement.check(ctx.unix)?;
         let key = ctx.keys.public(&announcement.secret);
         let id = publication_id(&key, announcement.expiry_day, &announcement.payload);
+        self.resume(ctx, id);
         if let Some(known) = self.own.content_mut(&id) {
             if known.stored {
                 ctx.out.emit(PaperEvent::Answer(token, Answer::Announced(id)));
@@ -146,7 +148,15 @@ impl<P: Peer> Paper<P> {
         if self.own.contents.len() >= MAX_CONTENTS {
             return Err(Failure::Overloaded);
         }
-        self.own.add(OwnContent { id, announcement, key, tokens: vec![token], stored: false, sent: false });
+        self.own.add(OwnContent {
+            id,
+            announcement,
+            key,
+            tokens: vec![token],
+            stored: false,
+            sent: false,
+            is_paused: false,
+        });
         self.publish_soon(ctx);
         Ok(())
     }
@@ -171,6 +181,7 @@ impl<P: Peer> Paper<P> {
             .own
             .contents
             .iter_mut()
+            .filter(|content| !content.is_paused)
             .filter_map(|content| (!std::mem::replace(&mut content.sent, true)).then(|| content.content()))
             .collect();
         if unsent.is_empty() {
@@ -271,6 +282,24 @@ impl<P: Peer> Paper<P> {
         if self.members.is_some() && !self.own.contents.is_empty() {
             self.publish_unsent(ctx);
         }
+    }
+
+    /// Neither serves nor publishes a publication from now on.
+    pub(crate) fn pause(&mut self, ctx: &mut PaperCtx<'_, P>, id: PublicationId) {
+        let members = self.members();
+        let Some(content) = self.own.content_mut(&id) else { return };
+        content.is_paused = true;
+        for token in std::mem::take(&mut content.tokens) {
+            ctx.out.emit(PaperEvent::Answer(token, Answer::Failed(Failure::TooWeak { members })));
+        }
+    }
+
+    pub(crate) fn resume(&mut self, ctx: &mut PaperCtx<'_, P>, id: PublicationId) {
+        let Some(content) = self.own.content_mut(&id).filter(|content| content.is_paused) else { return };
+        content.is_paused = false;
+        content.sent = false;
+        content.stored = false;
+        self.publish_soon(ctx);
     }
 
     /// Withdraws a publication.

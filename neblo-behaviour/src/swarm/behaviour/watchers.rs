@@ -1,4 +1,4 @@
-//! Publishes the node's facts to those who [watch](crate::Handle::watch) it. Without a watcher, it reads none.
+//! Publishes the node's facts to those who [watch](crate::Handle::watch) it. Without a watcher or an offer, it reads none.
 
 use std::task::Context;
 use std::time::Duration;
@@ -45,7 +45,8 @@ impl Behaviour {
         let status = self.node.status();
         #[cfg(test)]
         let status = self.watchers.scripted_status.clone().unwrap_or(status);
-        Facts::new(status, &self.details(), sleeps, offer_answers, self.time.ahead())
+        let too_few_before = self.shared.crowd.lock().too_few;
+        Facts::new(status, &self.details(), sleeps, offer_answers, self.time.ahead(), too_few_before)
     }
 
     #[cfg(test)]
@@ -58,11 +59,18 @@ impl Behaviour {
             self.watchers.is_stale = true;
         }
         let is_watched = self.watchers.sender.as_ref().is_some_and(|sender| !sender.is_closed());
-        if self.watchers.waiting.is_empty() && !(is_watched && self.watchers.is_stale) {
+        let is_needed = is_watched || !self.shared.offers.lock().is_empty();
+        if self.watchers.waiting.is_empty() && !(is_needed && self.watchers.is_stale) {
             return;
         }
         let facts = self.read_facts();
         self.watchers.is_stale = false;
+        if *self.shared.crowd.lock() != facts.crowd {
+            *self.shared.crowd.lock() = facts.crowd.clone();
+        }
+        if self.shared.offers.lock().review(&facts.crowd) {
+            cx.waker().wake_by_ref();
+        }
         let sender = self.watchers.sender.get_or_insert_with(|| watch::Sender::new(facts.clone()));
         if *sender.borrow() != facts {
             self.shared.wake_order.notify_waiters();

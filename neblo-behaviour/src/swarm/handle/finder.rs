@@ -14,6 +14,7 @@ use super::lookup::HomeSearch;
 use super::{Handle, Lookup, Race};
 use crate::address::OverlayAddr;
 use crate::protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn};
+use crate::swarm::crowd::Trust;
 use crate::swarm::event::LookupEvent;
 use crate::swarm::stream::AnonymousStream;
 
@@ -133,7 +134,7 @@ impl Finder {
 
     /// Says whether to go on in a subgroup of fewer than four members. At first, the [handle](Handle::with_weak_anonymity) decides.
     pub fn set_weak_anonymity(&mut self, allow: bool) {
-        self.search.handle.allow_weak = allow;
+        self.search.handle.trust = Trust::from_choice(allow);
     }
 
     /// Asks all leaders again, and waits for the first hit that fits. The leaders have `window` to answer.
@@ -231,7 +232,7 @@ impl Finder {
 
 fn open(handle: &Handle, find_server: &FindServer, hit: Hit, early: &[u8]) -> BoxFuture<'static, Opened> {
     let (handle, server, early) = (handle.clone(), find_server(&hit), early.to_vec());
-    async move { handle.open_session(&hit, server, handle.allow_weak, early).await }.boxed()
+    async move { handle.open_session(&hit, server, handle.allows_weak(), early).await }.boxed()
 }
 
 /// Asks leaders for hits, and hands them out in a fair order.
@@ -268,7 +269,7 @@ impl Search {
         let query = self.queries.get(round.sent).cloned();
         round.lookup = query.map(|(query, rows)| {
             let home = rows.map(|filter| HomeSearch { filter, is_enough: !round.was_in_vain });
-            handle.start_lookup(query, self.limit, round.window, handle.allow_weak, home)
+            handle.start_lookup(query, self.limit, round.window, handle.allows_weak(), home)
         });
         round.sent += 1;
     }

@@ -52,7 +52,7 @@ impl Handle {
         matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
     ) -> Lookup {
         let home = HomeSearch { filter: Arc::new(matches), is_enough: false };
-        self.start_lookup(query, limit, window, self.allow_weak, Some(home))
+        self.start_lookup(query, limit, window, self.allows_weak(), Some(home))
     }
 
     pub(super) fn start_lookup(

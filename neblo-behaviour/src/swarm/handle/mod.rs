@@ -95,6 +95,7 @@ pub(crate) use self::service::NO_EXPIRY;
 pub(crate) use self::service_link::check_name;
 pub(crate) use self::watcher::{Facts, Sleeps};
 
+use super::crowd::{PauseRule, Trust};
 use super::shared::Shared;
 use crate::protocol::interface::DEFAULT_DEADLINE;
 
@@ -102,13 +103,6 @@ use crate::protocol::interface::DEFAULT_DEADLINE;
 const JOINED_WITHIN: Duration = Duration::from_secs(600);
 /// Pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
-
-/// The part of a dialled connection that waits while fewer than four people are online.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DialPause {
-    NewStreams,
-    AllTraffic,
-}
 
 /// A program's access to its node.
 ///
@@ -121,15 +115,14 @@ pub(crate) enum DialPause {
 /// | to | call |
 /// |---|---|
 /// | join a network, and leave it | [`subscribe`](Self::subscribe), [`shutdown`](Self::shutdown) |
-/// | accept connections, or open one | [`listen_with`](Self::listen_with), [`dial`](Self::dial) |
+/// | accept connections, or open one | [`listen`](Self::listen), [`dial`](Self::dial) |
 /// | find the other instances of your program | [`watch_listeners`](Self::watch_listeners) |
 /// | post to a whole circle, and read | [`topic`](Self::topic) |
 /// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
 /// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
 /// | publish in your own gossipsub, anonymously | [`gossip::join`](crate::gossip::join) |
 /// | keep values on the ring | [`Store`](crate::store::Store) |
-/// | stop calling among fewer than four people | [`with_dial_pause`](Self::with_dial_pause) |
-/// | accept fewer than four people | [`with_weak_anonymity`](Self::with_weak_anonymity) |
+/// | go on among fewer than four people, whom the user trusts | [`allow_weak_anonymity`](Self::allow_weak_anonymity) |
 /// | follow the node's state | [`states`](Self::states), or [`watch`](Self::watch) for members and sleeps too |
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
@@ -144,16 +137,16 @@ pub struct Handle {
     pub(crate) peer_id: PeerId,
     /// The keys of services derive from this seed.
     pub(crate) service_seed: [u8; 32],
-    /// Whether services accept fewer than four subgroup members.
-    pub(crate) allow_weak: bool,
+    /// Among whom its calls accept fewer than four people.
+    pub(crate) trust: Trust,
     /// Whether publications and streams do without hiding this node.
-    is_open: bool,
+    pub(crate) is_open: bool,
     /// Time limit of calls that wait for the network.
     pub(crate) deadline: Duration,
     /// Time for which a connection waits for another path, if the program has chosen one.
     pub(crate) resume_timeout: Option<Duration>,
     /// How the connections that it dials pause among few.
-    pub(crate) dial_pause: Option<DialPause>,
+    pub(crate) dial_pause: PauseRule,
     /// Time after which a swarm without an answer counts as not polled.
     pub(crate) polled_within: Duration,
     /// Time limit for joining a network.
@@ -182,11 +175,11 @@ impl Handle {
             incoming,
             peer_id,
             service_seed,
-            allow_weak: false,
+            trust: Trust::Nobody,
             is_open: false,
             deadline: DEFAULT_DEADLINE,
             resume_timeout: None,
-            dial_pause: None,
+            dial_pause: PauseRule::default(),
             polled_within: DEFAULT_DEADLINE,
             joined_within: JOINED_WITHIN,
         }

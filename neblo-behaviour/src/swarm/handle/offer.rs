@@ -12,8 +12,8 @@ use crate::swarm::offers::OfferState;
 impl Handle {
     /// Keeps a publication announced until you drop the returned [`Offer`].
     ///
-    /// You may call it before the node has joined a network. The node tries again after each failure. In a subgroup of fewer than four
-    /// members, it announces nothing unless this handle accepts [weak anonymity](Self::with_weak_anonymity).
+    /// You may call it before the node has joined a network. The node tries again after each failure. Below four people, it neither
+    /// announces nor serves the publication, unless the user has agreed to [weak anonymity](Self::allow_weak_anonymity).
     ///
     /// Several offers of one publication count as one, which ends with the last. Do not also [`withdraw`](Self::withdraw) it.
     pub fn offer(&self, announcement: Announcement) -> Offer {
@@ -21,11 +21,16 @@ impl Handle {
         self.shared.offers.lock().add(
             id,
             announcement,
-            self.choose_anonymity(self.allow_weak),
+            self.choose_anonymity(self.trust.clone()),
             self.shared.next_number(),
         );
         self.shared.waker.wake();
         Offer { id, handle: self.clone() }
+    }
+
+    /// Says whether a listener decides when a publication pauses. Its open connections resume through the publication.
+    pub(crate) fn set_has_listener(&self, id: PublicationId, has_listener: bool) {
+        self.shared.offers.lock().set_has_listener(id, has_listener);
     }
 
     /// Stops serving a publication as if the node had gone, or serves it again without a `reason`.
@@ -107,7 +112,7 @@ impl Offer {
         });
         match self.handle.clock().timeout(self.handle.deadline, held).await {
             Ok(held) => held,
-            Err(_) => Err(self.handle.explain_timeout(self.handle.allow_weak).await),
+            Err(_) => Err(self.handle.explain_timeout(self.handle.allows_weak()).await),
         }
     }
 }

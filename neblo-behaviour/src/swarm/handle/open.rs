@@ -90,7 +90,7 @@ impl Handle {
             if let Ok(opened) = clock.timeout(left.min(patience), &mut opening).await {
                 return opened;
             }
-            let failure = explain_attempts(self.explain_timeout(self.allow_weak).await, last.lock().clone());
+            let failure = explain_attempts(self.explain_timeout(self.allows_weak()).await, last.lock().clone());
             if failure == Failure::NotFound || left <= patience {
                 return Err(failure);
             }
@@ -136,7 +136,7 @@ impl Handle {
             tracing::debug!(target: "neblo", failure = ?*last.lock(), "no stream to a service yet");
             let is_too_weak = matches!(*last.lock(), Some(Failure::TooWeak { .. }));
             if is_too_weak
-                && let Some(shortage @ Failure::TooFewRelays { .. }) = self.read_missing(self.allow_weak).await?
+                && let Some(shortage @ Failure::TooFewRelays { .. }) = self.read_missing(self.allows_weak()).await?
             {
                 if !shortage.is_retryable() {
                     return Err(shortage);

@@ -63,7 +63,7 @@ impl Handle {
 
     /// Makes one attempt to hand an entry over.
     pub(crate) async fn send_entry(&self, entry: TopicEntry, batch: Option<u64>) -> Result<Submitted, Failure> {
-        let (allow_weak, max_wait) = (self.allow_weak, Retries::limit_wait(self.deadline));
+        let (allow_weak, max_wait) = (self.allows_weak(), Retries::limit_wait(self.deadline));
         match self.run(|token| Command::SubmitEntry { token, entry, batch, allow_weak, max_wait }).await? {
             Answer::Submitted(submitted) => Ok(submitted),
             _ => Err(Failure::Closed),

@@ -7,7 +7,8 @@ use futures::channel::oneshot;
 use libp2p_identity::PeerId;
 
 use super::{Directory, Handle, Incoming, Pending, Request};
-use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
+use crate::protocol::interface::{Announcement, Answer, Command, Company, Failure, Hit, PublicationId, Refusal};
+use crate::swarm::crowd::Trust;
 use crate::swarm::stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA};
 
 /// Time limit for a stream, from the command to the end of the handshake.
@@ -85,7 +86,7 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// ```
 impl Handle {
     /// Announces a publication, and returns its id once a leader has stored it. The node renews it until you
-    /// [`withdraw`](Self::withdraw) it. Unlike [`offer`](Self::offer), it gives up after a failure.
+    /// [`withdraw`](Self::withdraw) it. Unlike [`offer`](Self::offer), it gives up after a failure. It pauses below four people, as an offer does.
     ///
     /// # Errors
     ///
@@ -93,9 +94,14 @@ impl Handle {
     /// - [`Invalid`](Failure::Invalid): the payload is longer than 8 KiB.
     /// - All failures of [`ready`](Self::ready), if no leader stores the publication before the deadline.
     pub async fn announce(&self, announcement: Announcement, allow_weak: bool) -> Result<PublicationId, Failure> {
-        let announcing = self.run(|token| self.choose_anonymity(allow_weak).to_announce(token, announcement));
+        let anonymity = self.choose_anonymity(Trust::from_choice(allow_weak));
+        let announcing = self.run(|token| anonymity.to_announce(token, announcement, &Company::default()));
         match self.clock().timeout(self.deadline, announcing).await {
-            Ok(Ok(Answer::Announced(publication))) => Ok(publication),
+            Ok(Ok(Answer::Announced(publication))) => {
+                self.shared.offers.lock().add_announced(publication, anonymity);
+                self.shared.waker.wake();
+                Ok(publication)
+            }
             Ok(Ok(_)) => Err(Failure::Closed),
             Ok(Err(failure)) => Err(failure),
             Err(_) => Err(self.explain_timeout(allow_weak).await),
@@ -110,6 +116,7 @@ impl Handle {
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn withdraw(&self, publication: PublicationId) -> Result<(), Failure> {
+        self.shared.offers.lock().remove_announced(publication);
         self.run_briefly(|token| Command::Withdraw { token, publication }).await.map(drop)
     }
 

@@ -1,10 +1,12 @@
 //! Waits until the network is ready, and finds out what is missing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Handle, Request};
 use crate::protocol::client::AnonymitySet;
-use crate::protocol::interface::{Command, Details, Failure, Purpose, Status};
+use crate::protocol::interface::{Command, Consent, Details, Failure, Purpose, Status};
+use crate::swarm::crowd::Trust;
 
 /// Time limit for the node's status. A polled swarm answers at once.
 const STATUS_WITHIN: Duration = Duration::from_secs(5);
@@ -15,14 +17,33 @@ const LEAST_WEAK: usize = 2;
 ///
 /// A new member needs a few seconds until its anonymous paths are ready. The methods below wait for that themselves, for a minute at most.
 impl Handle {
-    /// Returns a handle that accepts a subgroup of fewer than four members in all its calls, such as [`listen`](Self::listen),
-    /// [`dial`](Self::dial) and [`ready`](Self::ready).
+    /// Returns a handle that does not count people in any of its calls, such as [`listen`](Self::listen), [`dial`](Self::dial) and
+    /// [`ready`](Self::ready). A [pause](crate::net::Pause) that you have chosen still holds.
     ///
-    /// In such a small group, other members can tell who does what. Use it for tests and among friends.
+    /// Below four people, every member can then tell what it does, also one who joins later. So use it for tests, and for what need not
+    /// hide. For a user's consent, call [`allow_weak_anonymity`](Self::allow_weak_anonymity).
     #[must_use]
-    pub fn with_weak_anonymity(mut self, allow: bool) -> Self {
-        self.allow_weak = allow;
-        self
+    pub fn with_weak_anonymity(self, allow: bool) -> Self {
+        Self { trust: Trust::from_choice(allow), ..self }
+    }
+
+    /// Returns a handle that accepts fewer than four people while this consent holds. Somebody must [watch](Self::watch) the node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_consent(self, consent: Arc<Consent>) -> Self {
+        Self { trust: Trust::Named(consent), ..self }
+    }
+
+    /// Takes back what [`with_consent`](Self::with_consent) has allowed to offers. Listeners have a policy of their own.
+    #[doc(hidden)]
+    pub fn end_consent_of_offers(&self) {
+        self.shared.offers.lock().end_consents();
+        self.shared.waker.wake();
+    }
+
+    /// Returns whether this handle accepts fewer than four people now.
+    pub(crate) fn allows_weak(&self) -> bool {
+        self.trust.holds(&self.shared.crowd.lock().company)
     }
 
     /// Returns a handle with another time limit than a minute for [`ready`](Self::ready), [`serve`](Self::serve), [`open`](Self::open),
@@ -38,10 +59,11 @@ impl Handle {
         self.deadline
     }
 
-    /// Accepts a subgroup of fewer than four members for everything that this node does from now on, also over other handles.
+    /// Lets everything that this node does go on among fewer than four people, as long as the user trusts all who are online.
     ///
-    /// Use it once the user has agreed: in such a subgroup, others can tell who does what. While it has more members, this changes
-    /// nothing.
+    /// Call it once the user has agreed, because so few can tell who does what. The consent names the members that the node knows now.
+    /// It does not hold while anybody else is online, so ask again then. If the node knows nobody yet, it names the first two that it
+    /// meets. It lifts no [pause](crate::net::Pause) that you have chosen.
     ///
     /// # Errors
     ///
@@ -51,7 +73,17 @@ impl Handle {
         self.submit(Request::Notify(Command::AllowWeak)).await
     }
 
-    /// Undoes [`allow_weak_anonymity`](Self::allow_weak_anonymity). Offers and streams that have begun go on.
+    /// Does the same as [`allow_weak_anonymity`](Self::allow_weak_anonymity), for the members that a saved consent names.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`allow_weak_anonymity`](Self::allow_weak_anonymity).
+    #[doc(hidden)]
+    pub async fn set_consent(&self, consent: Consent) -> Result<(), Failure> {
+        self.submit(Request::Notify(Command::SetConsent { consent })).await
+    }
+
+    /// Undoes [`allow_weak_anonymity`](Self::allow_weak_anonymity). Streams that have begun go on.
     ///
     /// Posts that wait for a batch lose the consent of their handles too. The node repeats them only among four people.
     ///
@@ -91,7 +123,7 @@ impl Handle {
         };
         match self.clock().timeout(self.deadline, waiting).await {
             Ok(ready) => ready,
-            Err(_) => Err(self.explain_timeout(self.allow_weak).await),
+            Err(_) => Err(self.explain_timeout(self.allows_weak()).await),
         }
     }
 
@@ -111,13 +143,30 @@ impl Handle {
 
 /// Returns what a node still needs to offer and use services.
 pub(super) fn find_missing(status: &Status, details: &Details, allow_weak: bool) -> Option<Failure> {
+    find_missing_for(status, details, allow_weak || details.allows_weak)
+}
+
+/// Returns the people who are online if they are too few, whatever the user has agreed to. Without a subgroup, the count from `before` stays.
+pub(super) fn count_too_few(status: &Status, details: &Details, before: Option<usize>) -> Option<usize> {
+    let most = AnonymitySet::LEAST - 1;
+    match find_missing_for(status, details, false)? {
+        _ if details.exclusion.is_some() => Some(1),
+        Failure::TooFewRelays { relays, .. } => Some((relays + AnonymitySet::NON_CARRIERS).min(most)),
+        _ if status.members == 0 => before,
+        Failure::TooWeak { members } => Some(members.max(1)),
+        Failure::LeadsAlone => Some(status.anonymity_set.clamp(1, most)),
+        Failure::NoPath => None,
+        _ => before,
+    }
+}
+
+fn find_missing_for(status: &Status, details: &Details, allow_weak: bool) -> Option<Failure> {
     if details.exclusion.is_some() {
         return details.exclusion.clone();
     }
     if status.address.is_none() {
         return Some(Failure::NotSubscribed);
     }
-    let allow_weak = allow_weak || details.allows_weak;
     match details.relay_shortage {
         Some(Failure::TooFewRelays { relays: 1.., .. }) if allow_weak => {}
         Some(_) => return details.relay_shortage.clone(),

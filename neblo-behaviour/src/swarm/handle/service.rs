@@ -59,7 +59,7 @@ impl Handle {
     /// Offers a service, and returns it once others can find it. `handler` gets each stream that somebody opens.
     ///
     /// The returned [`Service`] is a future that runs the handler. Spawn it, or poll it beside other work. Dropping it withdraws the
-    /// service, and every member sees that moment. It answers however few are online.
+    /// service, and every member sees that moment. It takes no new stream while fewer than four people are online.
     ///
     /// It handles 256 streams at once, and refuses further ones as [`Full`](crate::swarm::Refusal::Full). A stream ends when one of its
     /// relays leaves. Those of [`listen`](Self::listen) go on.
@@ -97,7 +97,7 @@ impl Handle {
         };
         match self.clock().timeout(self.deadline, offering).await {
             Ok(offer) => offer,
-            Err(_) => Err(self.explain_timeout(self.allow_weak).await),
+            Err(_) => Err(self.explain_timeout(self.allows_weak()).await),
         }
     }
 }

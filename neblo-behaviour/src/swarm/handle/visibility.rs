@@ -4,6 +4,7 @@ use libp2p_identity::PeerId;
 
 use super::{Handle, Request};
 use crate::protocol::interface::{Command, Failure};
+use crate::swarm::crowd::Trust;
 use crate::swarm::offers::Anonymity;
 
 /// # Services that need not hide
@@ -27,7 +28,7 @@ impl Handle {
     /// The other end stays hidden. So does all that this node does through other handles, and so do lookups.
     #[must_use]
     pub fn without_anonymity(self) -> Self {
-        Self { is_open: true, allow_weak: true, ..self }
+        Self { is_open: true, trust: Trust::Everybody, ..self }
     }
 
     /// Makes the node take no first relay from the users of these members, as long as half of the people remain. Name those that serve
@@ -40,11 +41,7 @@ impl Handle {
         self.submit(Request::Notify(Command::AvoidFirstRelays { peers })).await
     }
 
-    pub(super) fn choose_anonymity(&self, allow_weak: bool) -> Anonymity {
-        match (self.is_open, allow_weak) {
-            (true, _) => Anonymity::None,
-            (false, true) => Anonymity::Weak,
-            (false, false) => Anonymity::Required,
-        }
+    pub(super) fn choose_anonymity(&self, trust: Trust) -> Anonymity {
+        if self.is_open { Anonymity::None } else { Anonymity::Hidden(trust) }
     }
 }

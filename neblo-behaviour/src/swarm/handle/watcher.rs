@@ -13,9 +13,10 @@ use futures::{SinkExt, Stream, StreamExt};
 use libp2p_identity::PeerId;
 use tokio::sync::{Notify, watch};
 
-use super::ready::find_missing;
+use super::ready::{count_too_few, find_missing};
 use super::{Handle, Request, State};
-use crate::protocol::interface::{Details, Failure, Purpose, Status};
+use crate::protocol::interface::{Company, Details, Failure, Purpose, Status};
+use crate::swarm::crowd::{Crowd, Trust};
 
 /// A node at one moment. [`Watcher::get`] returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +47,7 @@ pub(crate) struct Facts {
     /// The state and the missing thing for a handle that accepts weak anonymity.
     weak_state: State,
     weak_missing: Option<Failure>,
+    pub(crate) crowd: Crowd,
     successors: usize,
     is_ready: bool,
     paths_ready: Vec<Purpose>,
@@ -56,7 +58,14 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    pub(crate) fn new(status: Status, details: &Details, sleeps: Sleeps, offer_answers: u64, clock_ahead: i64) -> Self {
+    pub(crate) fn new(
+        status: Status,
+        details: &Details,
+        sleeps: Sleeps,
+        offer_answers: u64,
+        clock_ahead: i64,
+        too_few_before: Option<usize>,
+    ) -> Self {
         let members = if sleeps.has_just_woken { &[] } else { details.members.as_slice() };
         let snapshot = Snapshot {
             state: State::derive(&status, details, false, sleeps.has_just_woken),
@@ -69,6 +78,11 @@ impl Facts {
             missing: find_missing(&status, details, false),
             weak_state: State::derive(&status, details, true, sleeps.has_just_woken),
             weak_missing: find_missing(&status, details, true),
+            crowd: Crowd {
+                too_few: count_too_few(&status, details, too_few_before),
+                has_consent: details.allows_weak,
+                company: details.company.clone(),
+            },
             successors: status.successors,
             is_ready: status.ready,
             paths_ready: status.paths_ready,
@@ -89,14 +103,14 @@ impl Facts {
 pub struct Watcher {
     facts: watch::Receiver<Facts>,
     wake_order: Arc<Notify>,
-    allow_weak: bool,
+    trust: Trust,
 }
 
 impl Watcher {
     /// Returns the latest snapshot.
     pub fn get(&self) -> Snapshot {
         let facts = self.facts.borrow();
-        let state = if self.allow_weak { facts.weak_state } else { facts.snapshot.state };
+        let state = if self.trust.holds(&facts.crowd.company) { facts.weak_state } else { facts.snapshot.state };
         Snapshot { state, ..facts.snapshot.clone() }
     }
 
@@ -131,10 +145,26 @@ impl Watcher {
         }
     }
 
+    /// Returns the other members, whom a consent may name.
+    #[doc(hidden)]
+    pub fn company(&self) -> Company {
+        self.inspect_crowd(|crowd| crowd.company.clone())
+    }
+
+    /// Returns whether too few are online to hide the node, whatever its user has agreed to.
+    #[doc(hidden)]
+    pub fn has_too_few(&self) -> bool {
+        self.inspect_crowd(|crowd| crowd.too_few.is_some())
+    }
+
+    pub(crate) fn inspect_crowd<T>(&self, inspect: impl FnOnce(&Crowd) -> T) -> T {
+        inspect(&self.facts.borrow().crowd)
+    }
+
     /// Returns what the node still needs to offer and use services.
     pub(super) fn find_missing(&self) -> Option<Failure> {
         let facts = self.facts.borrow();
-        if self.allow_weak { facts.weak_missing.clone() } else { facts.missing.clone() }
+        if self.trust.holds(&facts.crowd.company) { facts.weak_missing.clone() } else { facts.missing.clone() }
     }
 }
 
@@ -194,14 +224,14 @@ impl Handle {
     }
 
     /// Does the same as [`watch`](Self::watch), without a time limit. Returns `None` if the node has stopped.
-    async fn watch_once_polled(&self) -> Option<Watcher> {
+    pub(crate) async fn watch_once_polled(&self) -> Option<Watcher> {
         let (reply, answer) = oneshot::channel();
         self.commands.clone().send(Request::Watch(reply)).await.ok()?;
         Some(self.create_watcher(answer.await.ok()?.ok()?))
     }
 
     fn create_watcher(&self, facts: watch::Receiver<Facts>) -> Watcher {
-        Watcher { facts, wake_order: self.shared.wake_order.clone(), allow_weak: self.allow_weak }
+        Watcher { facts, wake_order: self.shared.wake_order.clone(), trust: self.trust.clone() }
     }
 }
 

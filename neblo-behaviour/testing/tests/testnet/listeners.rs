@@ -2,12 +2,17 @@
 
 use futures::StreamExt;
 use neblo_behaviour::net::{Address, ListenOptions, Listener, ListenerEvent, Pause, Stream};
+use neblo_behaviour::swarm::{Announcement, OfferState};
 use neblo_testing::Member;
 
 use super::*;
 
 async fn start_echo(server: &Member, pause: Pause) -> Address {
-    let mut listener = server.handle().listen_with("echo", ListenOptions::waiting(pause)).await.unwrap();
+    start_echo_with(server, "echo", ListenOptions::waiting(pause)).await
+}
+
+async fn start_echo_with(server: &Member, name: &str, options: ListenOptions) -> Address {
+    let mut listener = server.handle().listen_with(name, options).await.unwrap();
     listener.ready().await.unwrap();
     let address = listener.address().clone();
     tokio::spawn(async move {
@@ -32,7 +37,7 @@ async fn has_echo(net: &Testnet, stream: &mut Stream) -> bool {
 fn a_service_starts_alone_with_its_address_and_answers_once_four_are_online() {
     run(async |net| {
         let mut members = net.start_circle(1).await;
-        let options = ListenOptions::waiting(Pause::NewCallers);
+        let options = ListenOptions::at_once();
         let listener = members[0].handle().listen_with("shop", options).now_or_never().unwrap().unwrap();
         for _ in 0..3 {
             assert!(net.clock().timeout(2 * MINUTE, listener.ready()).await.is_err());
@@ -65,19 +70,80 @@ fn below_four_a_listener_takes_no_new_caller_and_goes_on_when_they_return() {
 }
 
 #[test]
-fn a_listener_answers_among_few_if_it_is_plain_or_its_user_agrees() {
+fn a_consent_lifts_the_default_pause_and_no_chosen_one() {
     run(async |net| {
         let members = net.start_circle(4).await;
-        let plain = members[1].handle().listen("plain").await.unwrap();
-        let waiting = start_echo(&members[1], Pause::AllTraffic).await;
+        let (ann, eve) = (&members[1], &members[2]);
+        let plain = start_echo_with(ann, "plain", ListenOptions::default()).await;
+        let chosen = start_echo(ann, Pause::NewCallers).await;
+        let eves = eve.handle().clone().with_weak_anonymity(true).listen("eve").await.unwrap();
         members[3].stop().await;
         net.advance(30 * SECOND).await;
-        call_weakly(&members[2], plain.address()).await.unwrap();
-        call_weakly(&members[2], &waiting).await.unwrap_err();
-        members[1].handle().allow_weak_anonymity().await.unwrap();
-        net.wait_until(async || call_weakly(&members[2], &waiting).await.is_ok()).await;
-        members[1].handle().refuse_weak_anonymity().await.unwrap();
-        call_weakly(&members[2], &waiting).await.unwrap_err();
+        call_weakly(eve, &plain).await.unwrap_err();
+
+        ann.handle().allow_weak_anonymity().await.unwrap();
+        net.wait_until(async || call_weakly(eve, &plain).await.is_ok()).await;
+        call_weakly(eve, &chosen).await.unwrap_err();
+        ann.handle().dial(eves.address()).await.unwrap();
+        let pausing = ann.handle().clone().with_weak_anonymity(true).with_dial_pause(Pause::NewCallers);
+        assert_eq!(pausing.dial(eves.address()).await.unwrap_err(), Failure::TooWeak { members: 3 });
+
+        ann.handle().refuse_weak_anonymity().await.unwrap();
+        call_weakly(eve, &plain).await.unwrap_err();
+    });
+}
+
+#[test]
+fn a_consent_holds_only_while_no_later_member_is_online() {
+    run(async |net| {
+        let members = net.start_circle(2).await;
+        let (lea, ann) = (&members[0], &members[1]);
+        ann.handle().allow_weak_anonymity().await.unwrap();
+        let address = start_echo_with(ann, "echo", ListenOptions::default()).await;
+        tokio::spawn(ann.handle().serve("single", async |_| ()).await.unwrap());
+        let open = async |caller: &Member| caller.handle().clone().with_weak_anonymity(true).open("single").await;
+        open(lea).await.unwrap();
+
+        let eve = net.add_member(lea).await;
+        net.advance(30 * SECOND).await;
+        call_weakly(&eve, &address).await.unwrap_err();
+        open(&eve).await.unwrap_err();
+        assert_eq!(ann.handle().ready().await, Err(Failure::TooWeak { members: 3 }));
+
+        eve.stop().await;
+        net.wait_until(async || call_weakly(lea, &address).await.is_ok() && open(lea).await.is_ok()).await;
+    });
+}
+
+#[test]
+fn below_four_publications_pause_and_can_still_be_withdrawn() {
+    run_seeds(0..4, async |net| {
+        let mut members = net.start_circle(4).await;
+        // Each role leads once.
+        members.rotate_left(net.seed() as usize);
+        let (ann, eve) = (members[0].handle().clone(), members[1].handle().clone());
+        let describe = |number| Announcement { secret: [number; 32], payload: vec![number], expiry_day: u32::MAX };
+        tokio::spawn(ann.incoming().for_each(async |stream| drop(stream.accept().await)));
+        let offer = ann.offer(describe(1));
+        ann.announce(describe(2), false).await.unwrap();
+        let withdrawn = ann.announce(describe(3), false).await.unwrap();
+        net.wait_until(async || eve.catalogue().list().len() == 3).await;
+        let count_answers = async || {
+            let hits = eve.catalogue().list();
+            let answers = futures::future::join_all(hits.iter().map(|hit| eve.connect(hit, true))).await;
+            answers.iter().flatten().count()
+        };
+        assert_eq!(count_answers().await, 3);
+
+        members[3].stop().await;
+        net.advance(MINUTE).await;
+        assert_eq!(offer.state(), OfferState::Failed(Failure::TooWeak { members: 3 }));
+        assert_eq!((eve.catalogue().list().len(), count_answers().await), (3, 0));
+        ann.withdraw(withdrawn).await.unwrap();
+        net.wait_until(async || eve.catalogue().list().len() == 2).await;
+
+        members[3].restart().await;
+        net.wait_until(async || offer.state() == OfferState::Held && count_answers().await == 2).await;
     });
 }
 
@@ -126,7 +192,7 @@ fn below_four_a_caller_pauses_and_goes_on_when_they_return() {
         // Each role leads once.
         members.rotate_left(net.seed() as usize / 2);
         members[0].handle().allow_weak_anonymity().await.unwrap();
-        let address = start_echo(&members[0], pause).await;
+        let address = start_echo_with(&members[0], "echo", ListenOptions::default()).await;
         let connection = members[1].handle().clone().with_dial_pause(pause).dial(&address).await.unwrap();
         let mut open = connection.open_stream().await.unwrap();
         for _ in 0..2 {

@@ -1,14 +1,11 @@
 use futures::{AsyncReadExt, AsyncWriteExt};
-use neblo_behaviour::net::{ListenOptions, Pause};
 
 #[test]
 fn a_caller_survives_a_killed_relay() {
     neblo_testing::run(async |net| {
         let nodes = net.start_nodes(8).await;
-        let pause = Pause::NewCallers; // while fewer than four are online
-        let mut listener = nodes[0].handle().listen_with("greet", ListenOptions::waiting(pause)).await.unwrap();
-        listener.ready().await.unwrap();
-        let connection = nodes[1].handle().clone().with_dial_pause(pause).dial(listener.address()).await.unwrap();
+        let mut listener = nodes[0].handle().listen("greet").await.unwrap();
+        let connection = nodes[1].handle().dial(listener.address()).await.unwrap();
         let mut caller = connection.open_stream().await.unwrap();
         let mut service = listener.accept_stream().await.unwrap();
 

@@ -62,8 +62,8 @@ class Node:
 
         The node gives up after a minute at most.
         A connection that has lost its path waits `resume_timeout` seconds for another one, by default 15 minutes.
-        While fewer than four people are online, `pause` stops its new streams or all its traffic. Without `pause`,
-        only the new streams of a token stop.
+        While fewer than four people are online, it opens no new stream, unless the user trusts them all.
+        `pause` stops its new streams or all its traffic then, whatever the user has agreed to.
         """
         request = {"address": address, **self._write_options(resume_timeout)}
         if pause:
@@ -75,13 +75,14 @@ class Node:
         name: str,
         *,
         unlisted: bool = False,
-        pause: Literal["new-callers", "all-traffic"] = "new-callers",
+        pause: Literal["new-callers", "all-traffic"] | None = None,
         resume_timeout: float | None = None,
     ) -> Listener:
         """Listens under a name, and returns at once. The address stays the same when the program or the node restarts.
 
         Every member can read the name and dial it, unless it is `unlisted`. While fewer than four people are online,
-        a caller could identify the listener. So it takes no new caller then, and `pause` can stop all its traffic.
+        a caller could identify the listener. So it takes no new caller then, unless the user trusts them all.
+        `pause` stops its new callers or all its traffic then, whatever the user has agreed to.
         If the circle does not list it yet, members see it appear. Right after your node has joined, that points to you.
         """
         request = {"name": name, "unlisted": unlisted, "pause": pause, **self._write_options(resume_timeout)}
@@ -132,6 +133,7 @@ async def find_node(
 
     Without arguments, it takes `NEBLO_TOKEN`, or else `NEBLO_DATA_DIR`, or else the user's only circle.
     `allow_weak` lets calls go on among fewer than four people, who can then tell what you do. Ask your user first.
+    A call then trusts the members that the node knows when it begins, and nobody who joins later.
     """
     endpoint = find_endpoint(data_dir, token)
     try:

@@ -1,6 +1,6 @@
 //! Shows what a watching member learns when a service comes back, as the threat model says.
 
-use neblo_behaviour::net::{Address, ListenOptions, Listener, Pause};
+use neblo_behaviour::net::{Address, ListenOptions, Listener};
 
 use super::{friends::Friends, *};
 use crate::model::{ExposeRequest, GetOptions, KeepRequest};
@@ -8,7 +8,7 @@ use crate::model::{ExposeRequest, GetOptions, KeepRequest};
 const MINUTE: Duration = Duration::from_secs(60);
 
 async fn listen(owner: &Files) -> Listener {
-    owner.handle().listen_with("shop", ListenOptions::waiting(Pause::NewCallers)).await.unwrap()
+    owner.handle().listen_with("shop", ListenOptions::at_once()).await.unwrap()
 }
 
 #[test]

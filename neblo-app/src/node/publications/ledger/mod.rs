@@ -39,7 +39,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
     }
     let describe = |it: &Version| (it.publication.secret_key, it.publication.state, it.lessor.clone());
     let (before, is_last) = (describe(&record.version), matches!(event, Event::Ended(_)));
-    record.is_among_few = at.is_among_few && !record.version.publication.allow_weak;
+    record.is_among_few = at.is_among_few && !at.has_consent(&record.version.publication);
     let mut step = Step { record, at, rng, actions: Vec::new() };
     match event {
         Event::Read(_) => {}
@@ -82,7 +82,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
             step.revoke_predecessors_if_deposited();
         }
         Event::BatchDeclined => step.record.version.lessor.iter_mut().for_each(|lessor| lessor.later = None),
-        Event::ConsentWithdrawn { is_held } => step.withdraw_consent(is_held),
+        Event::ConsentWithdrawn => step.withdraw_consent(),
         Event::Ended(ending) => step.end(ending),
     }
     if !is_last {

@@ -126,27 +126,25 @@ impl Step<'_> {
 
     pub(super) fn end_wait_if_due(&mut self) {
         let Some(wait) = self.record.wait.filter(|wait| wait.has_joined) else { return };
-        let Publication { metadata, allow_weak, .. } = &self.record.version.publication;
+        let publication @ Publication { metadata, .. } = &self.record.version.publication;
         // Previews have the time of their folder.
         let subject = metadata.find_previewed().unwrap_or(metadata.root);
         // A publication that keepers serve or hold has no row to lose. Its visits and deposits wait like all news.
         let needs_row = !wait.was_kept && self.record.kept.is_none() && !self.record.version.choices.is_later;
         let is_lost_row = needs_row && !wait.is_listed && wait.is_unchanged == Some(true);
-        let time = self.at.attendance.choose_time(&subject, is_lost_row, *allow_weak || self.at.allows_weak);
+        let is_trusting = self.at.has_consent(publication) || self.at.allows_weak;
+        let time = self.at.attendance.choose_time(&subject, is_lost_row, is_trusting);
         if time.is_some_and(|time| self.is_due(time)) {
             self.end_wait();
         }
     }
 
-    pub(super) fn withdraw_consent(&mut self, is_held: bool) {
+    pub(super) fn withdraw_consent(&mut self) {
         let Version { publication, lessor, .. } = &mut self.record.version;
         publication.allow_weak = false;
         lessor.iter_mut().flat_map(|lessor| &mut lessor.later).for_each(|later| later.allow_weak = false);
         self.record.is_among_few = self.at.is_among_few;
-        // An offer keeps the consent with which it began.
-        if !is_held {
-            self.drop_row();
-        } else if self.record.new_key.take().is_some() {
+        if self.record.new_key.take().is_some() {
             self.actions.push(Action::DropOffers { except: Some(self.record.version.publication.secret_key) });
         }
     }

@@ -42,11 +42,18 @@ pub(in crate::node) struct Situation<'a> {
     /// Whether the user has left the random delays on.
     pub(crate) has_delays: bool,
     pub(crate) allows_weak: bool,
+    /// Whether only those are online whom the commands with `--allow-weak` have named.
+    pub(crate) is_among_named: bool,
     /// Whether too few are online to hide the node, and its user has not agreed to that for all publications.
     pub(crate) is_among_few: bool,
 }
 
 impl Situation<'_> {
+    /// Returns whether the consent from a publication's command holds now.
+    pub(super) fn has_consent(&self, publication: &Publication) -> bool {
+        publication.allow_weak && self.is_among_named
+    }
+
     pub(super) fn today(&self) -> u32 {
         u32::try_from(self.unix / DAY_SECONDS).unwrap_or(u32::MAX)
     }
@@ -179,10 +186,8 @@ pub(crate) enum Event {
     Inherited(Vec<Predecessor>),
     /// Its user wants it to go at once.
     BatchDeclined,
-    /// Its user has taken back the consent to weak anonymity. `is_held` says that a leader has its row.
-    ConsentWithdrawn {
-        is_held: bool,
-    },
+    /// Its user has taken back the consent to weak anonymity.
+    ConsentWithdrawn,
     /// The last event. Without a reason, the next version has inherited its lease.
     Ended(Option<Ending>),
 }

@@ -165,6 +165,7 @@ impl Publisher {
             is_cut_off: self.attendance.session().is_none(),
             has_delays: true,
             allows_weak: self.history.allows_weak,
+            is_among_named: true,
             is_among_few: self.is_among_few,
         };
         let describe =
