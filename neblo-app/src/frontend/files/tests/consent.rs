@@ -3,7 +3,7 @@
 use neblo_behaviour::net::Address;
 
 use super::*;
-use crate::model::{ExposeOptions, Pause, PublishOptions};
+use crate::model::{ExposeRequest, Pause, PublishRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -43,7 +43,7 @@ impl<'a> Club<'a> {
     async fn publish(&self, owner: &Files, name: &str, allow_weak: bool) -> String {
         let path = self.dir.path().join(name);
         fs::write(&path, name).unwrap();
-        let request = PublishOptions { path: path.to_str().unwrap().into(), allow_weak, ..PublishOptions::default() };
+        let request = PublishRequest { path: path.to_str().unwrap().into(), allow_weak, ..PublishRequest::default() };
         owner.node().service().accept_command_consent(allow_weak).await.unwrap();
         owner.publish_once(request, &mut None).await.unwrap()
     }
@@ -58,7 +58,7 @@ impl<'a> Club<'a> {
 async fn expose(owner: &Files, port: &str, allow_weak: bool, pause: Option<Pause>) -> Address {
     let service = owner.node().service();
     service.accept_command_consent(allow_weak).await.unwrap();
-    let request = ExposeOptions { to: port.into(), allow_weak, pause };
+    let request = ExposeRequest { to: port.into(), allow_weak, pause };
     service.tunnels.expose(request).await.unwrap().address.parse().unwrap()
 }
 

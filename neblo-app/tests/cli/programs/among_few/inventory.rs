@@ -125,7 +125,7 @@ fn list_calls(name: &str) -> Vec<String> {
 fn every_command_and_public_call_has_its_reason() {
     let known: BTreeSet<_> =
         [PROBED, BUILT_ON_PROBED, EXCEPTIONS, MEMBERSHIP, LOCAL].into_iter().flat_map(read_table).collect();
-    let command = neblo_app::cli::command();
+    let command = neblo_app::internal::command();
     let commands = command.get_subcommands().map(|command| format!("neblo {}", command.get_name()));
     let calls = ["app", "behaviour", "client", "host"].into_iter().flat_map(list_calls);
     let forgotten: Vec<_> = commands.chain(calls).filter(|name| !known.contains(name)).collect();
