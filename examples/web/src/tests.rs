@@ -6,6 +6,7 @@ use axum::http::Request;
 use axum::routing::post;
 use futures::channel::mpsc;
 use futures::{AsyncReadExt, AsyncWriteExt, SinkExt, StreamExt};
+use neblo_behaviour::net::ListenOptions;
 use neblo_testing::{run, run_seeds};
 use tokio_tungstenite::{client_async, tungstenite::Message};
 

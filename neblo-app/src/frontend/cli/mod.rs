@@ -72,7 +72,7 @@ use crate::{
 /// Share files and services among friends, through relays that hide who asks and who answers
 ///
 /// The other end does not see your address. NEBLO does not hide you from your first relay, from somebody who watches both ends, or
-/// among fewer than 4 people. All members see your IP address, and when you are online.
+/// if you go on among fewer than 4 people. All members see your IP address, and when you are online.
 #[derive(Debug, Parser)]
 #[command(name = "neblo", version, arg_required_else_help = true, max_term_width = 80, after_help = EXAMPLES)]
 struct Cli {

@@ -89,7 +89,7 @@ impl Options {
         self
     }
 
-    /// Accepts fewer than four nodes to hide among. A few nodes can tell who does what, so use this for tests and among friends.
+    /// Goes on among fewer than four people, whoever they are. So few can tell who does what, so use this for tests and what need not hide.
     #[must_use]
     pub fn with_weak_anonymity(mut self, allow: bool) -> Self {
         self.allow_weak = allow;

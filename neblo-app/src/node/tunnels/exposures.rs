@@ -366,7 +366,7 @@ mod tests {
         }
         let (command, request) =
             (tunnels.clone(), model::ExposeRequest { to: "8080".into(), allow_weak: true, pause: None });
-        tasks::spawn(async move { command.expose(request.into()).await });
+        tasks::spawn(async move { command.expose(request).await });
         let announced = async { while !is_announced().await {} };
         tokio::time::timeout(Duration::from_secs(20), announced).await.expect("in time");
     }

@@ -28,8 +28,7 @@ fn a_listener_returns_with_its_node_and_a_lost_port_says_that_it_waits() {
         let mut owner = friends.pop().unwrap();
         listen(&owner).await.ready().await.unwrap();
         let request = ExposeRequest { to: "8080".into(), allow_weak: false, pause: None };
-        let port: Address =
-            owner.node().service().tunnels.expose(request.into()).await.unwrap().address.parse().unwrap();
+        let port: Address = owner.node().service().tunnels.expose(request).await.unwrap().address.parse().unwrap();
 
         for were_all_off in [false, true] {
             owner.leave().await;
@@ -63,7 +62,7 @@ fn the_third_to_return_brings_its_port_back_although_the_others_follow_at_once()
         let (friends, nodes) = Friends::found(&net).await;
         nodes[2].handle().ready().await.unwrap();
         let request = ExposeRequest { to: "8080".into(), allow_weak: false, pause: None };
-        let exposed = nodes[2].node().service().tunnels.expose(request.into()).await.unwrap();
+        let exposed = nodes[2].node().service().tunnels.expose(request).await.unwrap();
         futures::future::join_all(nodes.into_iter().map(Files::leave)).await;
 
         let first = [friends.start(0).await, friends.start(1).await];
