@@ -90,9 +90,12 @@ pub struct Status {
     /// The circle, if the network is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circle: Option<super::Circle>,
-    /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet.
+    /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet about all who are online.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allows_weak: Option<bool>,
+    /// Number of other computers that the user's consent names. It holds only while no other one is online.
+    #[serde(default)]
+    pub(crate) trusted_computers: usize,
     /// Number of publications, downloads, ports and posts for which a command's consent to weak anonymity still holds.
     #[serde(default)]
     pub(crate) saved_consents: usize,

@@ -72,7 +72,7 @@ use crate::{
 /// Share files and services among friends, through relays that hide who asks and who answers
 ///
 /// The other end does not see your address. NEBLO does not hide you from your first relay, from somebody who watches both ends, or
-/// among fewer than 4 people. All members see your IP address, and when you are online.
+/// if you go on among fewer than 4 people. All members see your IP address, and when you are online.
 #[derive(Debug, Parser)]
 #[command(name = "neblo", version, arg_required_else_help = true, max_term_width = 80, after_help = EXAMPLES)]
 struct Cli {
@@ -104,9 +104,9 @@ Examples:
   neblo browse                         see what your friends share
   neblo search 'holiday type:mp4'
   neblo get LINK                       download one of the hits
-  neblo expose 8080 --pause            print a link to your port 8080
+  neblo expose 8080                    print a link to your port 8080
   neblo visit LINK                     open a friend's web site
-  neblo connect LINK 9090 --pause      use any other service of a friend
+  neblo connect LINK 9090              use any other service of a friend
   neblo keep 200GB                     keep copies for friends who are away
   neblo service install                start your node with the computer
 

@@ -92,7 +92,7 @@ impl Options {
         self
     }
 
-    /// Accepts fewer than four nodes to hide among. A few nodes can tell who does what, so use this for tests and among friends.
+    /// Goes on among fewer than four people, whoever they are. So few can tell who does what, so use this for tests and what need not hide.
     #[must_use]
     pub fn with_weak_anonymity(mut self, allow: bool) -> Self {
         self.allow_weak = allow;
@@ -163,6 +163,9 @@ impl Options {
         let config = Config::load(&data, over)?;
         let data = DataDir::open_with_clock(&data, clock)?.with_randomness(self.randomness);
         let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
+        if self.allow_weak {
+            node.service().node.trust_everybody();
+        }
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);

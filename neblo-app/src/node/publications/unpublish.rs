@@ -45,7 +45,7 @@ impl Publications {
                 return Err(NodeProblem::usage("only what was published for later can go with a batch"));
             }
             Some(true) => {
-                let lacks_consent = chosen.iter().any(|it| !it.publication.allow_weak);
+                let lacks_consent = chosen.iter().any(|it| !self.node.has_command_consent(it.publication.allow_weak));
                 if lacks_consent && !self.node.is_cut_off() && self.node.is_weak().await {
                     let message = "cannot take it back with the batch: with fewer than 4 here, the others could tell that it is yours";
                     return Err(NodeProblem::new(Code::Unreachable, message)

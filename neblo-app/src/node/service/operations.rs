@@ -32,6 +32,7 @@ impl Service {
     /// Publishes a file or folder. [`PublishEvent`] lists the events. If the reader disconnects, it publishes nothing,
     /// because nobody would get the link.
     pub async fn publish(&self, request: PublishRequest, events: mpsc::Sender<PublishEvent>) -> Result<(), Problem> {
+        self.accept_command_consent(request.allow_weak).await?;
         Ok(self.publications.publish(request, events).await?)
     }
 
@@ -46,6 +47,7 @@ impl Service {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
+        self.accept_command_consent(request.allow_weak).await?;
         Ok(self.publications.publish_bytes(request, bytes, events).await?)
     }
 
@@ -76,6 +78,7 @@ impl Service {
     ///
     /// The download continues when the reader disconnects, unless its data goes to `events`.
     pub async fn get(&self, request: GetRequest, events: mpsc::Sender<GetEvent>) -> Result<(), Problem> {
+        self.accept_command_consent(request.allow_weak).await?;
         Ok(self.downloads.get(request, events).await?)
     }
 
@@ -101,6 +104,7 @@ impl Service {
 
     /// Exposes a local address, and returns once a leader knows the service. The same address keeps its link.
     pub async fn expose(&self, request: ExposeRequest) -> Result<Exposed, Problem> {
+        self.accept_command_consent(request.allow_weak).await?;
         Ok(self.tunnels.expose(request).await?.exposed)
     }
 
