@@ -1,12 +1,33 @@
 /** Puts Node's HTTP client and server on streams. */
 
-import { Agent, type IncomingMessage, type RequestListener, Server, ServerResponse } from 'node:http';
+import {
+  Agent,
+  type ClientRequest,
+  type IncomingMessage,
+  type RequestListener,
+  Server,
+  ServerResponse,
+} from 'node:http';
 import type { Duplex } from 'node:stream';
 
 import type { Dialer } from './dialer.js';
+import { NebloError } from './errors.js';
 import { Stream } from './stream.js';
 
-export class StreamAgent extends Agent {
+/** Node's own method, which its types leave out. Each request passes it before it gets a socket. */
+const { addRequest } = Agent.prototype as unknown as { addRequest: (this: Agent, ...args: unknown[]) => void };
+
+/** Refuses a request that is meant for a proxy. Libraries such as axios take one from the environment, and add its password. */
+class DirectAgent extends Agent {
+  addRequest(request: ClientRequest, ...rest: unknown[]): void {
+    if (request.hasHeader('proxy-authorization') || /^https?:/i.test(request.path)) {
+      throw new NebloError('invalid', 'this request is meant for a proxy; in axios, set `proxy: false`');
+    }
+    addRequest.call(this, request, ...rest);
+  }
+}
+
+export class StreamAgent extends DirectAgent {
   readonly #open: () => Promise<Stream>;
 
   constructor(open: () => Promise<Stream>) {
@@ -20,7 +41,7 @@ export class StreamAgent extends Agent {
 }
 
 /** It keeps no stream alive. An idle one could belong to a dead connection, and a new one costs no round trip. */
-export class ServiceAgent extends Agent {
+export class ServiceAgent extends DirectAgent {
   readonly #dialer: Dialer;
 
   constructor(dialer: Dialer) {

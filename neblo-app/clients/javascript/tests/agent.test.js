@@ -66,6 +66,14 @@ async function startMock(context) {
   return { dataDir, node, agent, take, acceptDial, receiveRequest, answerRequest, get, connect };
 }
 
+test('a request for a proxy does not leave', async context => {
+  const { get, connect } = await startMock(context);
+  for (const options of [{ headers: { 'Proxy-Authorization': 'Basic YW5uOnNlY3JldA==' } }, { path: URL }]) {
+    assert.throws(() => get(options), { name: 'NebloError', message: /proxy: false/ });
+  }
+  await connect();
+});
+
 test('requests share one dial, and later ones its connection', async context => {
   const { node, agent, take, acceptDial, answerRequest, get } = await startMock(context);
   assert.throws(() => node.createAgent('address', { paus: 'all-traffic' }), /no option paus/);
