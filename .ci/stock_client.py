@@ -29,7 +29,7 @@ def start(stack: ExitStack, name: str, *args: str) -> tuple[Client, str]:
     """Starts a node on loopback, and returns its client and its address."""
     (work / name).mkdir()
     (work / name / "neblo.toml").write_text('network = "test"\njoin_cost = 3\nlisten = ["/ip4/127.0.0.1/tcp/0"]\n')
-    command = [program, "up", "--json", "--data-dir", work / name, *args]
+    command = [program, "up", "--open", "--json", "--data-dir", work / name, *args]
     node = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
     stack.callback(node.kill)
     address = json.loads(node.stdout.readline())["bootstrap"][0]

@@ -14,6 +14,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         // The first node founds the network. The others join through it.
         let peers = nodes.first().map(Files::addresses).unwrap_or_default();
         let options = Options::new(dir.path().join(format!("node-{number}")), "share")
+            .with_open_network(true)
             .with_peers(peers)
             .with_listen(["/ip4/127.0.0.1/tcp/0"])
             // Five nodes on one machine hide nobody. Leave this out in a real network.

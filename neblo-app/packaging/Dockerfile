@@ -13,4 +13,5 @@ ENV NEBLO_DATA_DIR=/data/node
 VOLUME /data
 WORKDIR /data
 ENTRYPOINT ["neblo"]
+# It needs a circle from `join` or `new`. For an open network, run it with -e NEBLO_OPEN=1.
 CMD ["up"]

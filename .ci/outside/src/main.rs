@@ -1,12 +1,12 @@
 //! Publishes a folder, and asks a question over the same node.
 
-use neblo_app::files::Files;
+use neblo_app::files::Options;
 use neblo_behaviour::{Failure, Handle};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let peer = std::env::args().nth(1);
-    let node = Files::join("data", "share", peer.as_deref()).await?;
+    let node = Options::new("data", "share").with_open_network(true).with_peers(peer).join().await?;
     println!("{}", node.publish("folder").await?);
     println!("{}", ask_oracle(node.handle()).await?);
     node.leave().await;

@@ -57,7 +57,7 @@ export class Node {
 
   /** Starts the node. It joins through `first`, if there is one. */
   async start(first) {
-    this.process = spawn(this.program, ['up', '--json', ...(first ? ['--bootstrap', first.address] : [])], { env: this.env });
+    this.process = spawn(this.program, ['up', '--open', '--json', ...(first ? ['--bootstrap', first.address] : [])], { env: this.env });
     process.on('exit', () => this.process.kill('SIGKILL'));
     this.process.stderr.on('data', text => (this.log += text));
     for await (const line of createInterface(this.process.stdout)) {

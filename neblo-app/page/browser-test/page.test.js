@@ -491,7 +491,7 @@ test('the page starts a second circle, restarts, switches, leaves and quits', as
   await click(friend, 'Join');
   await see(friend, /one other computer is here/i);
 
-  // Another computer becomes the founder, takes the friend's message, and closes the friend's code.
+  // Another computer becomes the founder, takes the friend's message, and closes a code. The friend's own code has closed by itself.
   await go(page, 'Friends');
   await click(page, 'Show the text');
   const paper = await page.locator('code.paper').textContent();
@@ -507,8 +507,13 @@ test('the page starts a second circle, restarts, switches, leaves and quits', as
   await go(recovered, 'Friends');
   await recovered.getByLabel('A friend’s message').fill(await readClipboard(friend));
   await click(recovered, 'Use it');
+  await see(recovered, 'code closed');
+  await click(recovered, 'Invite a friend');
+  await click(recovered, 'Make a code');
   await click(recovered, 'Close code');
   await click(recovered.getByRole('group', { name: 'Close code' }), 'Close code');
+  await recovered.getByRole('button', { name: 'Close code' }).first().waitFor({ state: 'detached' });
+  assert.deepEqual((await successor.run('remove', '--json')).split('\n').map(line => JSON.parse(line)).filter(it => !it.is_closed && !it.is_removed), []);
   await see(page, 'code closed');
   await successor.run('stop');
 

@@ -44,7 +44,7 @@ impl Connected<IncomingStream<'_, TcpListener>> for Connection {
 pub(crate) async fn check_user(
     State(guard): State<Arc<Guard>>,
     ConnectInfo(Connection { client, server, owner }): ConnectInfo<Connection>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     let look = async || {
@@ -54,6 +54,8 @@ pub(crate) async fn check_user(
     let reason = match *owner.get_or_init(look).await {
         Owner::Unknown => return next.run(request).await,
         Owner::User(user) if [Some(ROOT), find_user_id(), guard.guest()].contains(&Some(user)) => {
+            // A port that the browser asks for must let its user in.
+            request.extensions_mut().insert(Owner::User(user));
             return next.run(request).await;
         }
         Owner::User(user) => {

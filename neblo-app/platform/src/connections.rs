@@ -17,7 +17,7 @@ pub enum Owner {
     Unknown,
 }
 
-/// Finds the owner of the `client` end of a connection to an IPv4 `server` that listens. Blocks for some milliseconds.
+/// Finds the owner of the `client` end of a connection to a `server` that listens. Blocks for some milliseconds.
 pub fn find_owner(client: SocketAddr, server: SocketAddr) -> Owner {
     let read = |name| std::fs::read_to_string(format!("/proc/self/net/{name}"));
     let mut has_table = false;
@@ -29,8 +29,11 @@ pub fn find_owner(client: SocketAddr, server: SocketAddr) -> Owner {
         };
         // Systems that only imitate Linux list nothing, not even the server.
         has_table |= table.lines().count() > 1;
-        let found = find_user(&table, client, server)
-            .or_else(|| find_user(&read("tcp6").ok()?, map_to_ipv6(client), map_to_ipv6(server)));
+        let found = find_user(&table, client, server).or_else(|| {
+            let table = read("tcp6").ok()?;
+            has_table |= table.lines().count() > 1;
+            find_user(&table, map_to_ipv6(client), map_to_ipv6(server))
+        });
         if let Some(user) = found {
             return Owner::User(user);
         }

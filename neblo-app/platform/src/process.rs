@@ -1,6 +1,6 @@
 //! Processes that run without a terminal.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -38,6 +38,23 @@ fn find_typed_path(typed: &Path, folders: &OsStr, file: &Path) -> Option<PathBuf
 fn is_lasting(path: &Path) -> bool {
     let has_detour = path.components().any(|part| part == Component::ParentDir);
     !has_detour && !path.starts_with("/proc") && !path.starts_with("/dev/fd")
+}
+
+/// Runs this program anew in the same process, with these arguments and further variables. The first argument is the program's name.
+///
+/// On Unix, it returns only after a failure. On Windows it does nothing, because other users cannot read a process's arguments there.
+pub fn replace_arguments(arguments: &[OsString], variables: &[(String, OsString)]) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        use std::os::unix::process::CommandExt;
+        let (name, rest) = arguments.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+        Err(Command::new(find_program()?).arg0(name).args(rest).envs(variables.iter().cloned()).exec())
+    }
+    #[cfg(windows)]
+    {
+        let _are_private = (arguments, variables);
+        Ok(())
+    }
 }
 
 /// Whether systemd runs this process as a service.

@@ -21,7 +21,7 @@ const PUBLIC_BOOTSTRAP: [&str; 5] = [
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Ipfs {
-    /// Whether to find friends through the DHT and the relays of IPFS. Without a value, a code may turn it on.
+    /// Whether to find friends through the DHT and the relays of IPFS. Without a value, a code for such a circle asks the user.
     pub(crate) meet: Option<bool>,
     /// Hosts through which this node enters the DHT. It contacts them only with `meet = true`.
     #[serde(deserialize_with = "address::deserialize_all")]

@@ -36,10 +36,10 @@ const SEARCH_WITHIN: Duration = Duration::from_secs(5);
 /// A node in this process that shares files.
 ///
 /// ```no_run
-/// # async fn example(peer: Option<&str>) -> Result<(), neblo_app::Problem> {
+/// # async fn example(code: &str) -> Result<(), neblo_app::Problem> {
 /// use neblo_app::Files;
 ///
-/// let node = Files::join("data", "share", peer).await?;
+/// let node = Files::join_circle("data", code).await?;
 /// let link = node.publish("folder").await?;
 ///
 /// // Another program has the link.
@@ -61,14 +61,16 @@ pub struct Files {
 }
 
 impl Files {
-    /// Starts a node that joins `network` through `peer`. Without a peer it creates the network.
+    /// Starts a node that returns to `network`, through `peer` or those that it remembers.
     ///
-    /// It returns at once and joins in the background. `data` is the folder for the node's identity and database. The node creates it if
-    /// needed. `peer` is one of the [`addresses`](Self::addresses) of a running node, or an address that `neblo status` shows.
+    /// A new folder is in no network yet. Begin with [`found`](Self::found), [`join_circle`](Self::join_circle) or
+    /// [`Options::with_open_network`].
+    ///
+    /// It returns at once and joins in the background. `data` is the folder for the node's identity and database. `peer` is one of the [`addresses`](Self::addresses) of a running node, or an address that `neblo status` shows.
     ///
     /// # Errors
     ///
-    /// The folder cannot be used, another node runs on it, or an argument is invalid.
+    /// The folder is new or cannot be used, another node runs on it, or an argument is invalid.
     pub async fn join(data: impl AsRef<Path>, network: &str, peer: Option<&str>) -> Result<Self, Problem> {
         Options::new(data, network).with_peers(peer).join().await
     }
@@ -79,7 +81,7 @@ impl Files {
     ///
     /// # Errors
     ///
-    /// The title is invalid, the folder belongs to another network, or as for [`join`](Self::join).
+    /// The title is invalid, or the folder cannot be used or belongs to another network.
     pub async fn found(data: impl AsRef<Path>, title: &str) -> Result<Self, Problem> {
         Options::new(data, title).found().await
     }
@@ -88,12 +90,14 @@ impl Files {
     ///
     /// # Errors
     ///
-    /// The code is damaged or has the paper's path policy, the folder belongs to another network, or as for [`join`](Self::join).
+    /// The code is damaged or has the paper's path policy, or the folder cannot be used or belongs to another network.
     pub async fn join_circle(data: impl AsRef<Path>, code: &str) -> Result<Self, Problem> {
         Options::from_code(data, code)?.join().await
     }
 
     /// Returns a new code for one friend. Anybody who has it can join, so send it privately.
+    ///
+    /// In a circle, it lets one computer in. This node closes it then, or after two weeks.
     ///
     /// # Errors
     ///

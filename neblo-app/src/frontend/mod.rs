@@ -10,7 +10,6 @@ pub(crate) mod demo;
 mod desktop;
 pub mod files;
 pub(crate) mod foreground;
-mod local_users;
 pub mod output;
 #[cfg(feature = "demo")]
 #[allow(clippy::disallowed_methods, reason = "it draws for a person, in real time")]

@@ -32,7 +32,7 @@ pub struct Circle {
     /// Whether friends know only an old address of this node, and no other way in.
     #[serde(default)]
     pub has_moved: bool,
-    /// This node's open codes that more computers have used than they have people.
+    /// This node's codes that more computers have used than they have people, until its user closes or removes them.
     #[serde(default)]
     pub overused_codes: usize,
     /// Whether as many computers are online as it has room for, this one included.
@@ -57,7 +57,7 @@ pub(crate) struct InviteRequest {
     /// The user's note, by which it takes the code back.
     #[serde(default)]
     pub(crate) name: Option<String>,
-    /// Most people that a founder's code counts as; 0 for a computer of its own. Default 1.
+    /// Most people that a founder's code lets in; 0 for a computer of its own. Default 1. It closes once they are in, or after two weeks.
     #[serde(default)]
     pub(crate) people: Option<u8>,
 }
@@ -84,7 +84,7 @@ pub(crate) struct ListedCode {
     /// Whether it lets no further computer in.
     #[serde(default)]
     pub(crate) is_closed: bool,
-    /// Whether it is open, and more computers have used it than it has people.
+    /// Whether more computers have used it than it has people, until its user closes it or takes it back.
     #[serde(default)]
     pub(crate) is_overused: bool,
     /// Peer ids of the computers that have used the code itself, the earliest first.

@@ -37,8 +37,14 @@ mod tests {
     #[test]
     fn a_link_with_a_password_is_not_printed() {
         let link = "neblo-connect:password".to_owned();
-        let request =
-            ConnectRequest { link: link.clone(), at: "9090".into(), allow_weak: false, once: false, pause: None };
+        let request = ConnectRequest {
+            link: link.clone(),
+            at: "9090".into(),
+            allow_weak: false,
+            once: false,
+            pause: None,
+            user: None,
+        };
         let printed = format!("{request:?} {:?}", UnexposeRequest { link });
         assert!(printed.contains("9090") && !printed.contains("password"), "{printed}");
     }

@@ -122,7 +122,7 @@ pub struct Exposed {
 
 /// Opens the service of a link at a local address.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ConnectOptions"))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ConnectRequest"))]
 #[non_exhaustive]
 pub struct ConnectRequest {
     /// The link, or the address of a listener.
@@ -138,6 +138,9 @@ pub struct ConnectRequest {
     /// The default is `never`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
+    /// The id of another user of this computer, whose programs may use the port too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<u32>,
 }
 
 /// A service of another node that this one keeps at a local address.

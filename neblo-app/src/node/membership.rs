@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use libp2p::identity::Keypair;
+use neblo_behaviour::Clock;
 use neblo_host::circle::{CircleStatus, Membership};
 use neblo_host::{Builder, Error, Host, PostFiles, SavedState, Storage, topic::PostRecord};
 
@@ -13,10 +14,13 @@ use crate::{
     config::{CONFIG_FILE, Config, Overrides, settings},
     formats::network::{NetworkSecret, Policy, check_title, shorten_title},
     problem::{Code, NextStep, NodeProblem, Problem},
+    storage::store::is_locked,
 };
 
 /// Database setting that names the network of an invitation, until a member has let this node in.
 const INVITED: &str = "invited";
+/// Database setting that is set while a new directory has got no network yet. A refused code leaves an identity behind.
+const AWAITS_NETWORK: &str = "awaits network";
 
 #[derive(Debug)]
 struct HostStorage {
@@ -69,7 +73,12 @@ impl Storage for HostStorage {
         let Membership { network, bootstrap, .. } = membership;
         let circle = membership.circle.as_ref().map(serde_json::to_string).transpose().map_err(explain_storage)?;
         let invited = if membership.is_only_invited { &network.name } else { "" };
-        let rows = [(CIRCLE, circle.as_deref().unwrap_or_default()), (INVITED, invited), (LOST_DATABASE, "")];
+        let rows = [
+            (CIRCLE, circle.as_deref().unwrap_or_default()),
+            (INVITED, invited),
+            (LOST_DATABASE, ""),
+            (AWAITS_NETWORK, ""),
+        ];
         self.data.store().set_settings(&rows).map_err(explain_storage)?;
         if (network, bootstrap) == (&self.configured.network, &self.configured.bootstrap) {
             return Ok(());
@@ -122,6 +131,32 @@ pub(crate) fn was_used(data_dir: &Path, name: &str) -> Result<bool, Problem> {
     Ok(config.secret.is_some() || config.network == name || remembered.known.contains_key(name))
 }
 
+/// Returns whether a start with these settings would make a new directory part of an open network. Its user must choose that.
+pub(crate) fn would_enter_open_network(data_dir: &Path, config: &Config, clock: Clock) -> Result<bool, Problem> {
+    if config.secret.is_some() || is_locked(data_dir) {
+        return Ok(false);
+    }
+    if !data_dir.join(IDENTITY_FILE).exists() {
+        return Ok(true);
+    }
+    let mark = DataDir::open_with_clock(data_dir, clock)?.store().setting(AWAITS_NETWORK);
+    Ok(mark.map_err(|error| Problem::failed(error.to_string()))?.is_some_and(|mark| !mark.is_empty()))
+}
+
+/// Marks a new directory before it gets an identity, so that it does not pass for one of an open network.
+fn mark_if_new(data: &DataDir) -> Result<(), Error> {
+    if data.path().join(IDENTITY_FILE).exists() {
+        return Ok(());
+    }
+    data.store().set_setting(AWAITS_NETWORK, "yes").map_err(explain_storage)
+}
+
+/// Records that the user of a new directory has chosen an open network. Later starts need no option.
+pub(crate) fn choose_open_network(data: &DataDir) -> Result<(), NodeProblem> {
+    data.identity().map_err(explain_storage)?;
+    Ok(data.store().set_setting(AWAITS_NETWORK, "").map_err(explain_storage)?)
+}
+
 /// Founds a circle in a data directory whose node is off.
 pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProblem> {
     check_title(title)?;
@@ -131,6 +166,7 @@ pub(crate) fn found_circle(data_dir: &Path, title: &str) -> Result<(), NodeProbl
     if config.secret.is_some() || !data.remembered().known.is_empty() {
         return Err(Error::OtherNetwork.into());
     }
+    mark_if_new(&data)?;
     drop(open_host(Arc::new(data), &config)?.found_as(config.describe_network(), title)?);
     Ok(())
 }
@@ -156,6 +192,7 @@ pub(crate) fn prepare_to_accept(
         network.clone_into(&mut config.network);
         config.bootstrap.clear();
     }
+    mark_if_new(&data)?;
     Ok(Host::builder(HostStorage { pasted_secret, ..HostStorage::new(data, &config) })?)
 }
 

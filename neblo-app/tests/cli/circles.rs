@@ -229,17 +229,31 @@ fn a_circle_counts_people_and_takes_codes_back() {
 }
 
 #[test]
-fn a_founder_recovers_from_paper_and_closes_a_code_that_was_used_twice() {
+fn a_founder_recovers_from_paper_and_sees_a_code_that_was_used_twice() {
     let dir = tempdir().unwrap();
     let dir = dir.path();
     let (lost, founded) = Member::start(dir, "lost", &["new", "Familie Müller"]);
     let text = lost.ask(&["recover", "--print"])[0]["text"].as_str().unwrap().to_lowercase().replace('0', "o");
     let code = founded[1]["code"].as_str().unwrap();
-    let (friend, second) = (Member::join(dir, "friend", code), Member::join(dir, "second", code));
-    lost.wait_for("it hears of the second use", |status| status["circle"]["overused_codes"] == 1);
+    // The code stays open while the founder is off. So two friends use it, and get in through another computer of the founder.
+    let door = Member::join(dir, "door", &lost.invite(&["--mine"]));
+    let message = door.ask(&["address"])[0]["message"].as_str().unwrap().to_owned();
+    lost.run(&["stop"]).expect(0);
+    let join_through_door = |name: &str| {
+        let member = Member(dir.join(name));
+        let mut joining = crate::harness::neblo();
+        joining.args(["join", code, "--data-dir"]).arg(&member.0).args(LISTEN);
+        let first_run = Node::start_command(joining, &member.0, |mut command| command.spawn());
+        member.run(&["join", &message]).expect(0);
+        (member, first_run)
+    };
+    let ((friend, _first), (second, _second)) = (join_through_door("friend"), join_through_door("second"));
     friend.wait_for_members(3, 2);
+    lost.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
+    lost.wait_for("it hears of the second use", |status| status["circle"]["overused_codes"] == 1);
+    friend.wait_for_members(4, 2);
     friend.run(&["recover", "--print"]).expect(2);
-    drop(lost);
+    drop((lost, door));
     second.run(&["stop"]).expect(0);
 
     // The text is older than all friends, so it needs the message of one.
@@ -249,8 +263,8 @@ fn a_founder_recovers_from_paper_and_closes_a_code_that_was_used_twice() {
     let stranger = Member(dir.join("stranger"));
     assert!(stranger.run(&["join", &message]).expect(2).stderr.contains("lets nobody in") && !stranger.0.exists());
     founder.run(&["join", &message]).expect(0);
-    founder.wait_for("it knows both", |status| status["circle"]["overused_codes"] == 1);
-    let closed = founder.ask(&["invite", "--close", "1"]).remove(0);
+    wait_until(3 * SOON, "it knows both", || founder.ask(&["remove"]).into_iter().find(|code| code["computers"] == 2));
+    let closed = founder.ask(&["invite", "--close", code]).remove(0);
     assert!(closed["is_closed"] == true && closed["computers"] == 2 && closed["is_overused"] == false, "{closed}");
 
     // The code names only the lost computer.
@@ -261,7 +275,6 @@ fn a_founder_recovers_from_paper_and_closes_a_code_that_was_used_twice() {
     late.run(&["join", &message]).expect(0);
     late.wait_for("it is refused", |status| status["circle"]["is_latecomer"] == true);
     late.run(&[&["join", &founder.invite(&[]), "--background"][..], &LISTEN].concat()).expect(0);
-    // Two clocks cannot date the closing. So this one would vouch for the old code of the latecomer, if it met that one first.
     second.run(&[&["up", "--background"][..], &LISTEN].concat()).expect(0);
     founder.wait_for_members(4, 3);
 }

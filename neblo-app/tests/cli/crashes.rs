@@ -119,7 +119,7 @@ fn a_node_holds_nothing_of_its_starter_and_finds_its_relative_paths() {
     let (node, folder) = (BackgroundNode(tempdir().unwrap()), tempdir().unwrap());
     fs::write(folder.path().join("mine.toml"), "network = \"mine\"\n").unwrap();
     symlink(node.0.path(), folder.path().join("data")).unwrap();
-    let up = r#"exec "$0" up --background --data-dir data --config mine.toml --listen /ip4/127.0.0.1/tcp/0 7>job.lock"#;
+    let up = r#"exec "$0" up --open --background --data-dir data --config mine.toml --listen /ip4/127.0.0.1/tcp/0 7>job.lock"#;
     let started = Command::new("sh").args(["-c", up, env!("CARGO_BIN_EXE_neblo")]).current_dir(&folder).output();
     finish(started.unwrap()).expect(0);
     assert_eq!(node.run(&["status", "--json"]).expect(0).json()[0]["network"], "mine");
@@ -138,7 +138,7 @@ fn a_crashed_node_returns_through_the_link_that_has_started_it_or_says_why_not()
     let (node, folder) = (BackgroundNode(tempdir().unwrap()), tempdir().unwrap());
     let link = folder.path().join("neblo");
     symlink(env!("CARGO_BIN_EXE_neblo"), &link).unwrap();
-    let up = ["up", "--background", "--listen", "/ip4/127.0.0.1/tcp/0", "--data-dir"];
+    let up = ["up", "--open", "--background", "--listen", "/ip4/127.0.0.1/tcp/0", "--data-dir"];
     finish(Command::new(&link).args(up).arg(node.0.path()).output().unwrap()).expect(0);
     fs::remove_file(&link).unwrap();
     Signal::Abort.send_to(node.read_process_id());

@@ -131,7 +131,7 @@ fn a_file_that_the_node_may_not_use_is_named_with_the_remedy() {
         }
         finish(command.args(args).arg("--data-dir").arg(&data).output().unwrap())
     };
-    let up = [&["up", "--background", "--hide-home"][..], &LISTEN].concat();
+    let up = [&["up", "--open", "--background", "--hide-home"][..], &LISTEN].concat();
     let set_mode = |file: &Path, mode| fs::set_permissions(file, fs::Permissions::from_mode(mode)).unwrap();
     let names_remedy = |said: &str, file: &Path| said.contains(file.to_str().unwrap()) && said.contains("chown");
     let _stops_at_end = Member(data.clone());

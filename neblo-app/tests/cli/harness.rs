@@ -54,10 +54,10 @@ pub(crate) fn accept_connection(listener: &TcpListener) -> TcpStream {
     stream
 }
 
-/// A command of the program, without settings from the environment.
+/// A command of the program, without settings from the environment. It may start an open network.
 pub(crate) fn neblo() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_neblo"));
-    command.env_remove("NEBLO_DATA_DIR").env_remove("NEBLO_LOG").stdin(Stdio::null());
+    command.env_remove("NEBLO_DATA_DIR").env_remove("NEBLO_LOG").env("NEBLO_OPEN", "1").stdin(Stdio::null());
     command
 }
 
@@ -149,7 +149,7 @@ impl Node {
         args: &[&str],
         spawn: impl FnOnce(Command) -> std::io::Result<Child>,
     ) -> Self {
-        command.args(["up", "--data-dir"]).arg(data_dir).args(args);
+        command.env("NEBLO_OPEN", "1").args(["up", "--data-dir"]).arg(data_dir).args(args);
         Self::start_command(command, data_dir, spawn)
     }
 

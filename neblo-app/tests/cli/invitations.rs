@@ -133,7 +133,7 @@ fn each_network_has_its_own_folder_and_identity() {
         assert_eq!(status["network"], name);
     }
     let absent = user.run(&["status", "--network", "go"]).expect(3);
-    assert!(absent.stderr.contains("neblo up --network go"), "{}", absent.stderr);
+    assert!(absent.stderr.contains("neblo up --open --network go"), "{}", absent.stderr);
 
     stop(first);
     let only = user.run(&["status", "--json"]).expect(0).json().remove(0);

@@ -12,6 +12,7 @@ mod choices;
 mod circles;
 mod crashes;
 mod damage;
+mod defaults;
 mod endings;
 mod failures;
 mod fetched;

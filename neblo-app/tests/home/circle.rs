@@ -38,9 +38,16 @@ impl Circle {
 
     /// Makes a code for each of these friends. Then all join at once.
     pub(crate) fn invite(&self, friends: &[Person]) {
+        self.invite_with(friends, "");
+    }
+
+    /// The same, but the friends add these options.
+    pub(crate) fn invite_with(&self, friends: &[Person], options: &str) {
         let make_code = |friend: &Person| self.people[0].run_and_copy(&format!("neblo invite --for {}", friend.name));
         let codes: Vec<_> = friends.iter().map(|friend| (friend, make_code(friend))).collect();
-        do_at_once(codes.len(), &codes, |(friend, code)| friend.run_join(&format!("neblo join {code} --background")));
+        do_at_once(codes.len(), &codes, |(friend, code)| {
+            friend.run_join(&format!("neblo join {code} --background {options}"))
+        });
     }
 
     /// Waits until all are ready, and have fetched a new file of one person.

@@ -127,7 +127,11 @@ impl Net {
         let host = self.lab.host(kind);
         let dir = self.make_data_dir();
         let mut command = tie(&neblo());
-        command.args(["join", invitation["code"].as_str().unwrap(), "--data-dir"]).arg(&dir);
+        let code = invitation["code"].as_str().unwrap();
+        command.args(["join", code, "--data-dir"]).arg(&dir);
+        if code.parse::<neblo_host::JoinCode>().unwrap().meets {
+            command.arg("--meet-through-ipfs");
+        }
         self.since = Instant::now();
         let node = Node::start_command(command, &dir, |command| host.spawn(command));
         self.nodes.push(node);

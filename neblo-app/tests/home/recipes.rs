@@ -120,7 +120,8 @@ pub(crate) fn friends_meet_through_ipfs() {
     let settings = format!("[ipfs]\nbootstrap = [\"{}\"]\n", ipfs[0].address);
     let circle = Circle::gather("ipfs", add_homes(&mut lab, 4), &settings);
     follow(circle.found(), &read_block("Meet through IPFS"), &[]);
-    invite_and_share(&circle);
+    circle.invite_with(&circle.people[1..], "--meet-through-ipfs");
+    circle.wait_whole(1, Countdown::start(WITHIN));
 }
 
 pub(crate) fn a_rented_server_lets_friends_in() {
@@ -155,7 +156,7 @@ pub(crate) fn nodes_of_one_home_find_each_other() {
     let hosts = vec![first.beside(), first.beside(), first.beside(), first];
     let circle = Circle::gather("lan", hosts, "");
     for person in &circle.people {
-        person.run(&format!("{} --background", read_inline("--lan")));
+        person.run(&format!("{} --open --background", read_inline("--lan")));
     }
     circle.wait_whole(1, Countdown::start(WITHIN));
 }

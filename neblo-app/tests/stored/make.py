@@ -41,7 +41,7 @@ class Person:
         self.data = self.home / "data"
         self.data.mkdir(mode=0o700, parents=True)
         (self.data / "neblo.toml").write_text(settings)
-        self.environment = {"HOME": str(self.home), "NEBLO_DATA_DIR": str(self.data)}
+        self.environment = {"HOME": str(self.home), "NEBLO_DATA_DIR": str(self.data), "NEBLO_OPEN": "1"}
 
     def spawn(self, *words: str) -> subprocess.Popen[str]:
         pipe = subprocess.PIPE

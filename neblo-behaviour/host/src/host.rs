@@ -9,12 +9,14 @@
 //! | saves the posts of its circle | `posts` |
 //! | waits for its storage | `blocking` |
 //! | stays in reach of its circle | `circle_watch`, `reconnect` |
+//! | closes its codes | `code_watch` |
 //! | frees its storage and ports | `stop` |
 
 mod activity;
 mod blocking;
 mod bound_listeners;
 mod circle_watch;
+mod code_watch;
 mod events;
 mod join;
 mod listen;
@@ -248,6 +250,14 @@ impl Host {
         self.0.shared.save_membership(&membership)?;
         *saved = membership;
         Ok(result)
+    }
+
+    /// Runs a call that blocks on the storage.
+    pub(crate) async fn run_blocking<T: Send + 'static>(
+        &self,
+        call: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        self.0.blocking.run(call).await.map_err(|_| Error::Stopped)?
     }
 
     pub(crate) fn address_facts(&self) -> Arc<Facts> {

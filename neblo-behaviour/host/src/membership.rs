@@ -68,6 +68,9 @@ pub(crate) struct SavedCode {
     /// Whether it was closed without a clock to compare, and its closing still lacks a time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_undated_closing: bool,
+    /// Whether the node has closed it by itself, and its user has not done so since. The user then still hears of too many uses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_closed_automatically: bool,
 }
 
 impl SavedCode {
@@ -82,6 +85,7 @@ impl SavedCode {
             is_recovered: false,
             is_founders: false,
             has_undated_closing: false,
+            is_closed_automatically: false,
         }
     }
 

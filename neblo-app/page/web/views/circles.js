@@ -20,7 +20,9 @@ export async function endNode(ending, path, request = null) {
 
 /** With a new code for this circle, the node restarts. A text for another circle leads to its page. */
 export async function join(code) {
-  const page = await endNode('restarting', '/v1/join', code);
+  const needsIpfs = await post('/v1/join/needs-ipfs', code);
+  if (needsIpfs && !confirm(words.ipfsQuestion)) throw { code: 'interrupted' };
+  const page = await endNode('restarting', needsIpfs ? '/v1/join/through-ipfs' : '/v1/join', code);
   if (page) (state.ending = null), location.assign(page.address);
 }
 

@@ -75,7 +75,7 @@ function codeRow({ number, name, age, computers, here, is_closed: isClosed, is_o
     kind: 'friends',
     title: h('span.name', {}, h('bdi.stem', {}, title)),
     details: facts(here > 0 ? h('span.good', {}, words.here) : computers > 0 ? words.away : words.unused, isClosed && words.closed, isRecovered ? words.recovered : words.made(formatDuration(age))),
-    actions: [made.has(number) && computers === 0 && !isClosed && button(words.show, () => ((invitation = made.get(number)), redraw(), scrollTo(0, 0)), { about: title }), !isClosed && close.button, remove.button],
+    actions: [made.has(number) && computers === 0 && !isClosed && button(words.show, () => ((invitation = made.get(number)), redraw(), scrollTo(0, 0)), { about: title }), (!isClosed || isOverused) && close.button, remove.button],
     below: [
       isOverused && h('p.warning', {}, words.overused(usedBy.length)),
       (isOverused || isRecovered) && usedBy.length > 0 && h('p.note', {}, words.identities, usedBy.slice(0, MAX_SHOWN_USERS).map(peer => h('code', {}, peer))),

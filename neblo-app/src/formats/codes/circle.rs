@@ -3,7 +3,7 @@
 use neblo_host::code::CodeError;
 use neblo_host::{AddressMessage, JoinCode, RecoveryText};
 
-use super::{Scheme, invitation::parse_code, name_command};
+use super::{PASTE_ONE, Scheme, invitation::parse_code, name_command};
 use crate::problem::Problem;
 
 /// A text that a user has pasted to reach a circle.
@@ -27,6 +27,15 @@ impl Pasted {
         }
     }
 
+    /// Returns whether its circle meets through IPFS.
+    pub(crate) fn meets(&self) -> bool {
+        match self {
+            Self::Invitation(code) => code.meets,
+            Self::Addresses(_) => false,
+            Self::Recovery(text) => text.meets(),
+        }
+    }
+
     /// Returns the name of its network.
     pub(crate) fn network(&self) -> &str {
         match self {
@@ -40,6 +49,7 @@ impl Pasted {
 fn parse_addresses(text: &str) -> Result<AddressMessage, Problem> {
     text.parse().map_err(|error| match error {
         CodeError::Newer => explain_newer(),
+        CodeError::Several => Problem::usage("the text has several different messages").hint(PASTE_ONE),
         _ => Problem::usage("the message is damaged, or its end is missing")
             .hint("copy the whole message again, as your friend sent it"),
     })

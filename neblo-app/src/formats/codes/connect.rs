@@ -52,6 +52,9 @@ pub enum ConnectLinkError {
     /// A newer version of the program made it.
     #[error("the link comes from a newer version of neblo")]
     Newer,
+    /// The text has more than one.
+    #[error("this text names several services")]
+    Several,
 }
 
 impl From<CodeError> for ConnectLinkError {
@@ -60,6 +63,7 @@ impl From<CodeError> for ConnectLinkError {
             CodeError::Foreign(None) => Self::Other,
             CodeError::Foreign(Some(Scheme::Invitation)) => Self::Invitation,
             CodeError::Foreign(Some(_)) => Self::Content,
+            CodeError::Several => Self::Several,
             _ => Self::Damaged,
         }
     }
@@ -77,6 +81,7 @@ impl From<ConnectLinkError> for Problem {
             ConnectLinkError::Newer => "install the newest version",
             ConnectLinkError::Content => super::name_command(Scheme::Content),
             ConnectLinkError::Invitation => super::name_command(Scheme::Invitation),
+            ConnectLinkError::Several => "give one link in each argument, file or line",
             _ => "copy the whole link, as `neblo expose` printed it",
         })
     }

@@ -46,11 +46,17 @@ impl FromStr for FollowLink {
     type Err = Problem;
 
     fn from_str(text: &str) -> Result<Self, Problem> {
-        let damaged = |_| Problem::usage("the link is damaged or its end is missing").hint("copy the whole link");
-        match envelope::read(Scheme::Follow, text).map_err(damaged)? {
-            (VERSION, fields) => Self::decode(&fields).map_err(damaged),
+        match envelope::read(Scheme::Follow, text).map_err(explain)? {
+            (VERSION, fields) => Self::decode(&fields).map_err(explain),
             _ => Err(Problem::usage("the link comes from a newer version of neblo").hint("install the newest version")),
         }
+    }
+}
+
+fn explain(error: CodeError) -> Problem {
+    match error {
+        CodeError::Several => Problem::usage("the text has several different links").hint(super::PASTE_ONE),
+        _ => Problem::usage("the link is damaged or its end is missing").hint("copy the whole link"),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use neblo_host::code::{CodeError, JoinCode};
 
-use super::{Scheme, name_command};
+use super::{PASTE_ONE, Scheme, name_command};
 
 /// The prefix of a code.
 const SCHEME: &str = Scheme::Invitation.prefix();
@@ -34,6 +34,9 @@ pub(crate) enum InvitationError {
     /// It is complete but invalid.
     #[error("the code is complete, but invalid: {0}")]
     Senseless(&'static str),
+    /// The text has more than one.
+    #[error("the text has several different codes")]
+    Several,
 }
 
 impl InvitationError {
@@ -44,6 +47,7 @@ impl InvitationError {
             Self::Service => name_command(Scheme::Connect),
             Self::Newer => "install the newest neblo, then join again",
             Self::Senseless(_) => "ask for a new code, made by `neblo invite`",
+            Self::Several => PASTE_ONE,
             _ => "copy the whole code again, as your friend sent it",
         }
     }
@@ -59,6 +63,7 @@ impl From<CodeError> for InvitationError {
             CodeError::CutOff(len) => Self::CutOff(len),
             CodeError::Checksum => Self::Checksum,
             CodeError::Invalid(why) => Self::Senseless(why),
+            CodeError::Several => Self::Several,
             _ => Self::Newer,
         }
     }

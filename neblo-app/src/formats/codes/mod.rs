@@ -22,6 +22,9 @@ pub(crate) mod service;
 
 pub(crate) use neblo_host::code::Scheme;
 
+/// The next step after a text with different codes or links.
+const PASTE_ONE: &str = "paste only the one that is meant for you";
+
 /// Hides the codes in an error, because they hold the circle's secret. An error may quote one that was typed in the wrong place.
 pub(crate) fn hide_codes(text: &str) -> String {
     let mut text = text.to_owned();

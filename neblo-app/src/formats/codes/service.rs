@@ -4,13 +4,9 @@ use std::str::FromStr;
 
 use data_encoding::BASE32_NOPAD;
 use neblo_behaviour::net::{Address, AddressError};
-use neblo_host::code::Scheme;
 
 use super::connect::{ConnectLink, ConnectLinkError};
 use crate::problem::Problem;
-
-/// Most links in a text that are compared. Each can take a thousand hashes.
-const MAX_LINKS: usize = 8;
 
 /// Leads to an exposed port or to a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,10 +47,11 @@ impl FromStr for ServiceAddress {
             }
             (link, _) => link?.into(),
         };
-        if list_keys(text).iter().any(|key| *key != service.address.key()) {
-            return Err(
-                Problem::usage("this text names several services").hint("give one link in each argument, file or line")
-            );
+        if list_hosts(&text.to_ascii_lowercase())
+            .flat_map(str::parse::<Address>)
+            .any(|other| other.key() != service.address.key())
+        {
+            return Err(ConnectLinkError::Several.into());
         }
         Ok(service)
     }
@@ -63,16 +60,6 @@ impl FromStr for ServiceAddress {
 fn list_hosts(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|sign: char| !sign.is_ascii_alphanumeric() && sign != '.');
     words.map(|word| word.trim_matches('.')).filter(|word| word.to_ascii_lowercase().ends_with(".neblo"))
-}
-
-/// Lists the keys of all sound links and addresses in a text.
-fn list_keys(text: &str) -> Vec<[u8; 32]> {
-    let prefix = Scheme::Connect.prefix();
-    let text = text.to_ascii_lowercase();
-    let links =
-        text.split(prefix).skip(1).take(MAX_LINKS).flat_map(|rest| format!("{prefix}{rest}").parse::<ConnectLink>());
-    let addresses = list_hosts(&text).flat_map(str::parse::<Address>);
-    links.map(|link| link.key).chain(addresses.map(|address| address.key())).collect()
 }
 
 #[cfg(test)]

@@ -264,12 +264,12 @@ pub(crate) fn cut_off() -> Problem {
         .hint("read what `neblo up` printed, then start it again")
 }
 
-/// Says how to start the node of a directory, which the options `selection` select. In a new one, `neblo up` would start an open network.
+/// Says how to start the node of a directory, which the options `selection` select.
 pub(crate) fn advise_start(data_dir: &Path, selection: &str) -> String {
     match data_dir.join(IDENTITY_FILE).exists() {
         true => format!("start one in another terminal: neblo up {selection}"),
         false => format!(
-            "start a circle with `neblo new NAME`, or join one with `neblo join CODE`; `neblo up {selection}` starts an open network, which anybody can join"
+            "start a circle with `neblo new NAME`, or join one with `neblo join CODE`; `neblo up --open {selection}` starts an open network, which anybody can join"
         ),
     }
 }

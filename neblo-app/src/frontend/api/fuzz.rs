@@ -36,7 +36,8 @@ fn fuzz(run: Run) {
     fuzz_json(run, "request to fetch", &[get]);
     let search = SearchRequest { query: name(), limit: 9, terminal: Some(7), preview: 3, ..Default::default() };
     fuzz_json(run, "request to search", &[search]);
-    let connect = ConnectRequest { link: name(), at: "9090".into(), allow_weak: false, once: true, pause: None };
+    let connect =
+        ConnectRequest { link: name(), at: "9090".into(), allow_weak: false, once: true, pause: None, user: None };
     fuzz_json(run, "request to connect", &[connect]);
     let hashing = PublishEvent::Hashing { done: 1, total: 2 };
     fuzz_json(run, "events of publishing", &[hashing, PublishEvent::Announcing, PublishEvent::Error(problem())]);

@@ -79,6 +79,7 @@ fn merge_constants(schema: &mut Schema) {
 }
 
 impl<S> Describe for State<S> {}
+impl<T> Describe for Option<axum::Extension<T>> {}
 
 impl<T: JsonSchema> Describe for Json<T> {
     fn describe_input(operation: &mut Value, schemas: &mut SchemaGenerator) {

@@ -61,6 +61,7 @@ pub(crate) trait Argument {
 
 impl<S> Argument for State<S> {}
 impl<T> Argument for Path<T> {}
+impl<T> Argument for Option<axum::Extension<T>> {}
 impl Argument for HeaderMap {}
 impl Argument for RequestedRange {}
 

@@ -6,6 +6,7 @@ use axum::{
     extract::{DefaultBodyLimit, State},
     http::{HeaderMap, StatusCode},
 };
+use neblo_platform::connections::Owner;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -394,7 +395,15 @@ async fn connections(State(service): State<Service>) -> Json<Vec<KeptConnection>
     Json(service.tunnels.list_kept())
 }
 
-async fn keep_connected(State(service): State<Service>, Json(request): Json<ConnectRequest>) -> Answer<()> {
+/// The page names the user of its browser. That is another one than the node's if the node runs in a container.
+async fn keep_connected(
+    State(service): State<Service>,
+    browser: Option<axum::Extension<Owner>>,
+    Json(mut request): Json<ConnectRequest>,
+) -> Answer<()> {
+    if let Some(axum::Extension(Owner::User(user))) = browser {
+        request.user = Some(user);
+    }
     Ok(Json(service.tunnels.keep_connected(request)?))
 }
 

@@ -22,7 +22,7 @@ use hyper_util::{
 use tokio::{net::TcpStream, task::JoinSet};
 
 use super::{programs::Caller, responses::ErrorResponse, routes::build_token_router};
-use crate::{frontend::local_users::is_from_own_user, node::Service, problem::ProgramProblem};
+use crate::{node::Service, problem::ProgramProblem, streams::local_users::is_from_own_user};
 
 /// Most connections, without those that have become streams. Further ones are closed at once.
 const MAX_CONNECTIONS: usize = 2_048;

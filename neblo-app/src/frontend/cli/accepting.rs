@@ -44,6 +44,17 @@ pub(super) fn accept(data_dir: &Path, pasted: &Pasted, same_network: bool, out: 
     }
 }
 
+/// Returns whether the node will meet through IPFS. `chosen` is what its user has said so far, by an option or in the settings.
+///
+/// If only the pasted text wants IPFS, the user must agree. Joining without it would not help, because the text may name hosts of IPFS.
+pub(super) fn agree_on_ipfs(out: Output, chosen: Option<bool>, is_wanted: bool) -> Result<bool, Problem> {
+    if chosen.is_none() && is_wanted {
+        let reveals = "this circle meets through IPFS, whose public hosts see your IP address and that you run NEBLO";
+        confirm(out, reveals, "--meet-through-ipfs")?;
+    }
+    Ok(chosen.unwrap_or(is_wanted))
+}
+
 /// Asks for confirmation in a terminal. Without one, the user must pass `option`.
 pub(super) fn confirm(out: Output, why: &str, option: &str) -> Result<(), Problem> {
     match ask(out, &format!("{why}.\nJoin?")) {

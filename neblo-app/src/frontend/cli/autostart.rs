@@ -15,8 +15,8 @@ use neblo_platform::{SYSTEM, System, desktop::find_home, process::find_program, 
 
 use super::data_dir::{DataDirs, check_settings, claim, find_default_network, is_running, probe_node, read_network};
 use super::{
-    Env, background, last_start::read_reach_args, log::LOG_FILE, service_run::UNDER_LAUNCHD, stop::stop_node,
-    supervisor::restarts::cancel_restarts,
+    Env, background, last_start::read_reach_args, log::LOG_FILE, open_network::OpenArgs, service_run::UNDER_LAUNCHD,
+    stop::stop_node, supervisor::restarts::cancel_restarts,
 };
 use crate::{
     config::{Config, Overrides},
@@ -58,7 +58,7 @@ pub(super) struct Service {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Start the node now, and whenever the computer starts
-    Install,
+    Install(OpenArgs),
     /// Stop the node, and do not start it any more
     Remove,
 }
@@ -184,11 +184,12 @@ impl Service {
         let (Autostart { unit, file }, reach) =
             (Autostart::find(&env.data_dirs, &data_dir, network)?, read_reach_args(&data_dir)?);
         match self.action {
-            Action::Install => {
+            Action::Install(open) => {
                 // Reports errors in the settings now, not in a log.
                 let config =
                     Config::load(&data_dir, Overrides { network: Some(unit.network.clone()), ..Overrides::default() })?;
                 check_settings(&data_dir, &Config::load(&data_dir, Overrides::default())?)?;
+                open.apply(&data_dir, &config)?;
                 claim_if_free(&data_dir, &unit.network)?;
                 if config.secret.is_none() {
                     env.out.say(format_args!("warning: {OPEN_NETWORK}"));

@@ -41,7 +41,7 @@ const REPEAT_WARNING_AFTER: Duration = Duration::from_secs(1);
 ///
 /// The port stays open until you press Ctrl-C. If a node on the way goes offline, connections pause for some seconds.
 ///
-/// Other users of this computer can use the port too. `neblo proxy` keeps them out.
+/// Other users of this computer cannot use the port. Only Linux tells who connects, so elsewhere take unix:/path or `neblo proxy`.
 ///
 /// On a Unix socket, a broken connection looks like a finished one. With -, the exit code tells you which it was.
 #[derive(Debug, Args)]
@@ -52,9 +52,9 @@ Examples:
   neblo connect neblo-connect:aeah... -             standard input and output
   neblo connect - 9090                              then paste the link
   neblo connect @link.txt 9090
-  ssh -o ProxyCommand='neblo connect neblo-connect:aeah... -' user@any
+  ssh -o ProxyCommand='neblo connect @link.txt -' user@any
 
-Other users of this machine can see your commands, but not standard input.")]
+Give ssh the link in a file, because other users can read its arguments.")]
 pub(super) struct Connect {
     /// Link from `neblo expose` or address of a listener, @FILE to read it from a file, or - for standard input
     #[arg(value_name = "LINK")]
@@ -69,6 +69,9 @@ pub(super) struct Connect {
     #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
     #[arg(conflicts_with = "allow_weak")]
     pause: Option<Pause>,
+    /// Let the programs of this user in too, such as a web server
+    #[arg(long, value_name = "UID")]
+    user: Option<u32>,
 }
 
 impl Connect {
@@ -126,6 +129,7 @@ impl Connect {
             allow_weak: self.allow_weak,
             once: is_pipe,
             pause: self.pause,
+            user: self.user,
         };
         let mut events = Client::new(data_dir).lines("/v1/connect", &request).await?;
         let mut next = env.say_if_slow("looking for the service", events.next()).await?;
@@ -351,7 +355,7 @@ mod tests {
             drop(writer);
             let (pipe, port) = (format!("@/dev/fd/{}", reader.as_raw_fd()), "9090".to_owned());
             let (link, at) = if is_first { (pipe, port) } else { (port, pipe) };
-            let mut connect = Connect { link, at, allow_weak: false, pause: None };
+            let mut connect = Connect { link, at, allow_weak: false, pause: None, user: None };
             assert!(connect.take_link().unwrap() == expected.clone().into());
             assert_eq!(connect.at, "9090");
         }

@@ -62,7 +62,6 @@ Examples:
   neblo get - < links.txt                           one link per line
   neblo search holiday | neblo get - videos/        download all hits
 
-Other users of this machine can see your commands, but not standard input.
 Files that you already have are not downloaded again. The exit code is 5 if no
 publisher answers in time, and 7 if only part of the data arrives.
 

@@ -21,17 +21,17 @@ const MAX_DRAWN: usize = 619;
 /// Print a code for a friend to join this network
 ///
 /// Your friend runs `neblo join CODE`. The code contains the network's name and settings, and the addresses of up to
-/// three peers. Anyone who has it can join, so give it only to friends. An open network, which `neblo up` starts, also lets in those without a code.
+/// three peers. Anyone who has it can join, so give it only to friends. An open network also lets in those without a code.
 ///
-/// In a network from `neblo new`, all who use one code count as one person, so that nobody gains by running many nodes.
-/// The founder therefore makes a code for each friend. `--close` ends one for newcomers, and `neblo remove` takes one back.
+/// In a network from `neblo new`, a code is for one computer. Your node closes it once that is in, or after two weeks. All whom a
+/// friend invites count as one person with that friend, so the founder should make the codes. `neblo remove` takes one back.
 #[derive(Debug, Default, Args)]
 #[command(after_help = "\
 Examples:
   neblo invite
   neblo invite --for Ada
   neblo invite --for 'class 7b' --people 25
-  neblo invite --close Ada        once she is in; she stays
+  neblo invite --close Ada        at once; if she is in, she stays
   neblo invite --json | jq -r .code
 In a terminal, it also prints a QR code.")]
 pub(super) struct Invite {
@@ -39,7 +39,7 @@ pub(super) struct Invite {
     #[arg(long = "for", value_name = "NAME")]
     name: Option<String>,
 
-    /// As the founder: one code for up to so many people
+    /// As the founder: one code for up to so many people, with one computer each
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=150))]
     people: Option<u8>,
 
@@ -76,7 +76,7 @@ impl Invite {
                 .out
                 .say("note: your friend counts as one person with you; a code from the founder hides everybody better"),
             Some(1) => {
-                env.out.say("note: this code is for one friend; make another for the next: neblo invite --for NAME")
+                env.out.say("note: this code works once, within two weeks; make another for the next friend: neblo invite --for NAME")
             }
             _ => {}
         }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Env,
-    accepting::{accept, confirm},
+    accepting::{accept, agree_on_ipfs, confirm},
     background,
     data_dir::{DataDirs, claim, probe_node, read_network},
     input::read_input,
@@ -37,7 +37,8 @@ const ENTERS_WITHIN: Duration = Duration::from_secs(15);
 /// Join a friend's network, and run a node there until Ctrl-C
 ///
 /// The code is all you need. Next time, `neblo up` returns to the same network. Each network has its own data
-/// directory, and your node has a different identity in each.
+/// directory, and your node has a different identity in each. If your friends meet through IPFS, it asks you first. A script passes
+/// --meet-through-ipfs.
 ///
 /// It also takes the message of `neblo address`, by which a friend tells you a new address. A running node goes on running then.
 #[derive(Debug, Args)]
@@ -128,16 +129,15 @@ impl Join {
             );
             confirm(env.out, &leaks, "--accept-paper-policy")?;
         }
-        if probe_node(data_dir).await? {
-            stop_newcomer(env, data_dir, network).await?;
-        }
         // Reports errors in the settings before anything is written.
         let before = Config::load(data_dir, Overrides::default())?;
         let mut ipfs = before.ipfs.clone();
-        // A code does not overrule a user who has turned it off.
-        ipfs.meet = Some(self.reach.meet_through_ipfs || ipfs.meet.unwrap_or(code.meets));
+        ipfs.meet = Some(agree_on_ipfs(env.out, self.reach.choose_meeting(&before), code.meets)?);
         let after = Config { network: network.clone(), secret: code.network.secret, ipfs, ..before };
         after.check_meeting()?;
+        if probe_node(data_dir).await? {
+            stop_newcomer(env, data_dir, network).await?;
+        }
         claim(data_dir, network)?;
         Ok(after.ipfs.is_on())
     }

@@ -13,6 +13,7 @@ mod data_dir;
 mod demo;
 mod expose;
 mod get;
+mod hidden_arguments;
 mod input;
 mod invite;
 mod join;
@@ -24,6 +25,7 @@ mod manual;
 mod networks;
 mod new;
 mod open;
+mod open_network;
 mod other_circle;
 mod peers;
 mod proxy;
@@ -275,7 +277,14 @@ pub fn main() -> ExitCode {
     if let Some(code) = helper.or_else(supervisor::run_as_supervisor) {
         return code;
     }
-    let args = typed::mark_names(std::env::args_os(), &command());
+    let definition = command();
+    let args = match hidden_arguments::take_arguments(&definition) {
+        Ok(args) => typed::mark_names(args.into_iter(), &definition),
+        Err(problem) => {
+            Output::new(std::env::args_os().any(|arg| arg == "--json")).problem(&problem);
+            return ExitCode::from(problem.code.exit());
+        }
+    };
     let json = args.iter().any(|arg| arg == "--json");
     let cli = match Cli::try_parse_from(args) {
         Ok(cli) => cli,

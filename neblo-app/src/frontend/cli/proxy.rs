@@ -36,9 +36,7 @@ Give other programs all variables of the last line. Without one of them, a
 site can redirect you past the proxy, and see your address.
 
 ssh needs no proxy:
-  ssh -o ProxyCommand='neblo connect @link.txt - --pause=all-traffic' user@any
-
-Other users of this machine can see your commands, but not standard input.")]
+  ssh -o ProxyCommand='neblo connect @link.txt - --pause=all-traffic' user@any")]
 pub(super) struct Proxy {
     /// Links from `neblo expose` or addresses of listeners; @FILE reads one from a file, and - reads them from standard input
     #[arg(value_name = "LINK", required = true)]

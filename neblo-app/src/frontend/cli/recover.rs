@@ -7,7 +7,7 @@ use neblo_host::{RecoveryText, code::CodeError};
 
 use super::{
     Env,
-    accepting::accept,
+    accepting::{accept, agree_on_ipfs},
     background,
     data_dir::{claim, probe_node},
     input::read_input,
@@ -44,7 +44,7 @@ Case and spaces do not matter, and each line may have one slip.
 The text cannot lock out a thief. If the old computer was stolen, found a new
 circle.")]
 pub(super) struct Recover {
-    /// The recovery text; without it, the command reads it from standard input, where other users cannot see it
+    /// The recovery text; without it, the command reads it from standard input
     #[arg(value_name = "TEXT")]
     text: Vec<String>,
     /// Print the recovery text of this computer's circle
@@ -64,12 +64,12 @@ impl Recover {
         let network = text.network().name.clone();
         check_network_option(env, &network)?;
         let data_dir = env.data_dirs.choose_for_node(Some(&network))?;
+        // Reports errors in the settings before anything is written.
+        let before = Config::load(&data_dir, Overrides::default())?;
+        let meets = agree_on_ipfs(env.out, self.reach.choose_meeting(&before), text.meets())?;
         if probe_node(&data_dir).await? {
             stop_newcomer(env, &data_dir, &network).await?;
         }
-        // Reports errors in the settings before anything is written.
-        let before = Config::load(&data_dir, Overrides::default())?;
-        let meets = self.reach.meet_through_ipfs || before.ipfs.meet.unwrap_or(text.meets());
         let has_way = meets || !text.addresses().is_empty();
         claim(&data_dir, &network)?;
         accept(&data_dir, &Pasted::Recovery(text), false, env.out)?;

@@ -22,7 +22,7 @@ Examples:
   neblo remove               list your codes, with numbers
   neblo remove 3
   neblo remove Ada           the codes from `neblo invite --for Ada`
-To end a code and keep its friend, use `neblo invite --close`.
+A code closes by itself once its people are in, or after two weeks.
 This works in networks that were founded with `neblo new`.
 To stop sharing a file, use `neblo unpublish`.")]
 pub(super) struct Remove {
@@ -45,7 +45,7 @@ impl Remove {
                 false => "to take one back: neblo remove NUMBER; to close one, so that its people stay: neblo invite --close NUMBER",
             });
             if codes.iter().any(|code| code.is_overused) {
-                env.out.say("if all computers are your friend's, close the code; otherwise take it back, and invite your friend again");
+                env.out.say("if all computers are your friend's, say so with `neblo invite --close NUMBER`; otherwise take the code back, and invite your friend again");
             }
             if codes.iter().any(|code| code.is_overused || code.is_recovered && !code.is_removed) {
                 env.out.say("your friends find their peer in `neblo status --details`");

@@ -96,7 +96,7 @@ async fn supervise(data_dir: &Path) -> io::Result<ExitCode> {
             () = permit.wait_for_cancellation() => break,
             () = signals.wait_for_signal() => break,
         }
-        // The user may have started another node, or deleted its directory. In an empty one, it would start an open network.
+        // The user may have started another node, or deleted its directory.
         let is_replaced = is_locked(data_dir) || is_saved && Crash::read(data_dir).as_ref() != Some(&crash);
         if is_replaced || !permit.is_valid() || !data_dir.join(IDENTITY_FILE).exists() {
             break;

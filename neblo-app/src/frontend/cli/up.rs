@@ -10,6 +10,7 @@ use super::{
     background::{self, is_detached},
     data_dir::{check_settings, claim, find_default_network, is_running, probe_node},
     last_start::{save_reach_args, write_reach_args},
+    open_network::OpenArgs,
     running::run_node,
 };
 use crate::{
@@ -20,8 +21,8 @@ use crate::{
 
 /// Run a node until you press Ctrl-C or run `neblo stop`
 ///
-/// It returns to the network that you have founded or joined. Without one, it starts an open network, which anybody can join. For a
-/// circle of invited friends, run `neblo new NAME` instead.
+/// It returns to the network that you have founded or joined. `neblo new NAME` founds a circle of invited friends, and
+/// `neblo join CODE` joins one. With --open, a first start begins or joins an open network instead, which anybody can join.
 ///
 /// The node prints addresses that others can pass to --bootstrap. The first node of a network needs none. The data
 /// directory keeps the node's identity, ports, known peers, publications, unfinished downloads, and settings
@@ -32,11 +33,11 @@ Examples:
   neblo up                              after `neblo new` or `neblo join`
   neblo up --background                 leave the terminal free
   neblo up --listen /ip4/0.0.0.0/tcp/4001 --listen /ip4/0.0.0.0/udp/4001/quic-v1
-  neblo up --bootstrap /ip4/192.0.2.7/tcp/4001/p2p/12D3KooW...
+  neblo up --open --bootstrap /ip4/192.0.2.7/tcp/4001/p2p/12D3KooW...
   neblo up --announce /ip4/192.0.2.7/tcp/4001 --listen /ip4/0.0.0.0/tcp/4001
-  neblo up --data-dir /tmp/second --network test --subgroup-size 8
+  neblo up --open --data-dir /tmp/second --network test --subgroup-size 8
 
-Config in <data dir>/neblo.toml, all optional, here with their defaults:
+Settings in <data dir>/neblo.toml, all optional, here with their defaults:
   network = \"neblo\"
   secret = \"...\"                 # of a closed network; `neblo new` and
                                  # `neblo join` write it
@@ -89,6 +90,8 @@ Config in <data dir>/neblo.toml, all optional, here with their defaults:
 pub(super) struct Up {
     #[command(flatten)]
     reach: ReachArgs,
+    #[command(flatten)]
+    open: OpenArgs,
     /// Addresses of nodes to join through, each ending in /p2p/<peer id>
     #[arg(long, value_name = "MULTIADDR", num_args = 1.., value_parser = bootstrap_addresses)]
     bootstrap: Vec<Addresses>,
@@ -143,6 +146,11 @@ impl ReachArgs {
     /// Whether this command should start the node in the background, and end.
     pub(super) fn starts_in_background(&self) -> bool {
         self.background && !is_detached()
+    }
+
+    /// Returns whether the user wants to meet through IPFS, or `None` if neither an option nor the settings say so.
+    pub(super) fn choose_meeting(&self, settings: &Config) -> Option<bool> {
+        if self.meet_through_ipfs { Some(true) } else { settings.ipfs.meet }
     }
 
     /// Saves the options that the node remembers. Without them, the settings stay.
@@ -232,13 +240,14 @@ impl Up {
             ..reach
         };
         let mut config = Config::load(&data_dir, over.clone())?;
-        config.ipfs.meet = meets.then_some(true).or(config.ipfs.meet);
+        config.ipfs.meet = self.reach.choose_meeting(&config);
         config.interface = self.reach.interface.clone().or(config.interface);
         config.hide_home |= self.reach.hide_home;
         config.without_vpn |= self.reach.without_vpn;
         config.check()?;
         config.check_meeting()?;
         check_settings(&data_dir, &config)?;
+        self.open.apply(&data_dir, &config)?;
         claim(&data_dir, &config.network)?;
         if meets && is_own_file {
             settings::save_meeting(&file, true)?;

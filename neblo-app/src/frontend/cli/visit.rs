@@ -56,9 +56,7 @@ Examples:
   neblo visit neblo-connect:aeah...
   neblo visit neblo-connect:aeah.../photos          begin at this page
   neblo visit -                                     then paste the link
-  neblo visit @link.txt --browser firefox
-
-Other users of this machine can see your commands, but not standard input.")]
+  neblo visit @link.txt --browser firefox")]
 pub(super) struct Visit {
     /// Link from `neblo expose` or address of a listener, @FILE to read it from a file, or - for standard input
     #[arg(value_name = "LINK")]
@@ -143,9 +141,6 @@ impl Visit {
         let program = find_browser(self.browser.clone()).await?;
         let node = Node::open(choose_data_dir(env, &services)?).await?.with_weak_anonymity(self.allow_weak);
         let proxy = Proxy::bind(0, &node, &services, env.out).await?;
-        if proxy.has_password() && self.link != "-" && !self.link.starts_with('@') {
-            env.out.say("warning: other users of this computer can read the link in this command, and use the site through you; `neblo visit -` prevents that");
-        }
         env.say_if_slow("looking for the service", proxy.dial_services()).await?;
         Ok((program, proxy.adapt_to_browser(), url))
     }

@@ -17,7 +17,7 @@ use crate::{
     frontend::output::Output,
     node::{
         DataDir, Node,
-        membership::{found_circle, prepare_to_accept},
+        membership::{choose_open_network, found_circle, prepare_to_accept, would_enter_open_network},
     },
     problem::Problem,
 };
@@ -32,8 +32,8 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// use neblo_app::files::Options;
 ///
 /// // A network for tests on this machine.
-/// let options = Options::new("data", "share").with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
-/// let node = options.join().await?;
+/// let options = Options::new("data", "share").with_open_network(true).with_listen(["/ip4/127.0.0.1/tcp/0"]);
+/// let node = options.with_weak_anonymity(true).join().await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -47,6 +47,7 @@ pub struct Options {
     code: Option<JoinCode>,
     peers: Vec<String>,
     listen: Vec<String>,
+    allow_open: bool,
     allow_weak: bool,
     deadline: Duration,
 }
@@ -60,6 +61,7 @@ impl Options {
             code: None,
             peers: Vec::new(),
             listen: Vec::new(),
+            allow_open: false,
             allow_weak: false,
             deadline: DEADLINE,
         }
@@ -73,6 +75,15 @@ impl Options {
     pub fn from_code(data: impl AsRef<Path>, code: &str) -> Result<Self, Problem> {
         let code: JoinCode = code.parse().map_err(|error| Problem::usage(InvitationError::from(error).to_string()))?;
         Ok(Self { code: Some(code.clone()), ..Self::new(data, &code.network.name) })
+    }
+
+    /// Lets a new folder start or join an open network. Default: no.
+    ///
+    /// Anybody who finds one of its nodes can join, and fetch all that is listed. A [circle](Files::found) admits only invited people.
+    #[must_use]
+    pub fn with_open_network(mut self, allow: bool) -> Self {
+        self.allow_open = allow;
+        self
     }
 
     /// Adds peers to join through. One that answers is enough. Each address ends in `/p2p/<peer id>`.
@@ -152,7 +163,17 @@ impl Options {
             ..Overrides::default()
         };
         let config = Config::load(&data, over)?;
+        let is_choice = would_enter_open_network(&data, &config, clock.clone())?;
+        if is_choice && !self.allow_open {
+            return Err(Problem::usage(format!("the folder {} has no network yet", data.display())).hint(
+                "call `Files::found` or `Files::join_circle`; for an open network, which anybody can join, use \
+                 `Options::with_open_network`",
+            ));
+        }
         let data = DataDir::open_with_clock(&data, clock)?;
+        if is_choice {
+            choose_open_network(&data).map_err(hints::word)?;
+        }
         let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());

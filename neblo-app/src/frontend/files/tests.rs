@@ -28,7 +28,9 @@ use crate::tasks;
 
 /// Settings of a node that listens on this machine alone.
 fn options(dir: &Path, number: usize) -> Options {
-    Options::new(dir.join(format!("node-{number}")), "test").with_listen(["/ip4/127.0.0.1/tcp/0"])
+    Options::new(dir.join(format!("node-{number}")), "test")
+        .with_open_network(true)
+        .with_listen(["/ip4/127.0.0.1/tcp/0"])
 }
 
 async fn join(machine: &Machine, options: Options) -> Files {
@@ -131,6 +133,27 @@ fn programs_found_join_and_resume_a_circle() {
         assert_eq!(fs::read(fetched).unwrap(), b"calm");
         assert_eq!(friend.remove(&code).await.unwrap_err().code, Code::NotFound);
         founder.remove(&code).await.unwrap();
+    });
+}
+
+#[test]
+fn a_new_folder_enters_an_open_network_only_by_choice() {
+    neblo_testing::run(async |net| {
+        let (dir, machine) = (tempfile::tempdir().unwrap(), net.add_machine());
+        let unasked = options(dir.path(), 0).with_open_network(false);
+        let problem = unasked.clone().join().await.unwrap_err();
+        assert!(problem.code == Code::Usage && problem.hint.unwrap().contains("with_open_network"));
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
+
+        // A refused code leaves an identity behind.
+        let data = dir.path().join("node-0");
+        drop(crate::node::membership::prepare_to_accept(&data, "test", None).unwrap());
+        assert!(data.join(crate::node::IDENTITY_FILE).exists());
+        assert_eq!(unasked.clone().join().await.unwrap_err().code, Code::Usage);
+
+        join(&machine, options(dir.path(), 0)).await.leave().await;
+        net.wait_until(async || DataDir::open(&data).is_ok()).await;
+        join(&machine, unasked).await;
     });
 }
 

@@ -28,11 +28,12 @@ use tokio::time::{interval, sleep, timeout};
 use tokio_util::either::Either;
 
 use self::{gate::Gate, password::Password, refusal::Refusal, upstream::Upstream};
-use super::{local_users::is_from_own_user, output::Output};
+use super::output::Output;
 use crate::{
     formats::codes::service::ServiceAddress,
     problem::{Code, Problem},
     streams::{
+        local_users::is_from_own_user,
         transfer::RateLimiter,
         tunnel::{LocalStream, Rates, bind_localhost, forward_stream},
     },
@@ -72,10 +73,6 @@ impl Proxy {
         let node = node.clone().with_dial_pause(neblo_client::Pause::AllTraffic);
         let services = services.iter().map(|service| Upstream::new(node.clone(), service, out)).collect();
         Ok(Self { listener, address, node, gate: Gate { password, services, reported: Mutex::default(), out } })
-    }
-
-    pub(super) fn has_password(&self) -> bool {
-        self.gate.password.is_some()
     }
 
     /// A browser cannot send a password to a SOCKS proxy. And it is no news that it asks for other hosts, or gives up a request.

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use neblo_behaviour::swarm::address::is_circuit;
 use neblo_host::circle::{Invitation, InviteOptions, IssuedCode};
-use neblo_host::{Error, JoinCode, address::Reach, code::InvitedPeer};
+use neblo_host::code::{CodeError, InvitedPeer};
+use neblo_host::{Error, JoinCode, address::Reach};
 
 use super::Service;
 use crate::{
@@ -155,10 +156,10 @@ impl Service {
 
     async fn find_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
         let host = self.node.net.host();
-        let pasted = typed.parse::<JoinCode>().ok();
-        let number = match &pasted {
-            Some(code) => Some(host.find_code(code).await?),
-            None => typed.trim().parse().ok(),
+        let number = match typed.parse::<JoinCode>() {
+            Ok(code) => Some(host.find_code(&code).await?),
+            Err(error @ CodeError::Several) => return Err(NodeProblem::usage(error.to_string())),
+            Err(_) => typed.trim().parse().ok(),
         };
         // One friend may have got several.
         let is_meant = |code: &ListedCode| match number {

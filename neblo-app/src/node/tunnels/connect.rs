@@ -22,6 +22,8 @@ use crate::{
 const MAX_CONNECTIONS: usize = 1_024;
 /// Pause after a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(200);
+const OPEN_TO_ALL_USERS: &str =
+    "this system does not tell who connects to a port, so other users of this computer can use it too";
 
 impl Tunnels {
     /// Opens the service of a link at a local address. It closes when the reader of `events` has gone.
@@ -32,6 +34,12 @@ impl Tunnels {
     ) -> Result<(), NodeProblem> {
         let link = request.link.parse::<ServiceAddress>()?.to_link(&self.node.config().network);
         let at: Endpoint = request.at.parse()?;
+        let guest = request.user;
+        if guest.is_some() && at.port().is_none() {
+            return Err(
+                NodeProblem::usage("another user can be let in only at a port").advise("name a port, as in 9090")
+            );
+        }
         let cannot = |error| explain_no_listener(&at, &error);
         let listener = at.listen().await.map_err(cannot)?;
         let at = listener.endpoint().map_err(cannot)?.to_string();
@@ -41,10 +49,13 @@ impl Tunnels {
         if let Some(message) = self.node.check_anonymity().await? {
             let _reader_gone = events.send(ConnectEvent::Warning { message }).await;
         }
+        if !listener.is_private().await.map_err(cannot)? {
+            let _reader_gone = events.send(ConnectEvent::Warning { message: OPEN_TO_ALL_USERS.to_owned() }).await;
+        }
         let _reader_gone = events.send(ConnectEvent::Listening { at }).await;
         if request.once {
             return tokio::select! {
-                ended = self.forward_first(&link, choices, listener) => ended,
+                ended = self.forward_first(&link, choices, listener, guest) => ended,
                 () = events.closed() => Ok(()),
             };
         }
@@ -60,7 +71,7 @@ impl Tunnels {
                 () = events.closed() => return Ok(()),
             };
             while forwarding.try_join_next().is_some() {}
-            let Ok(local) =
+            let Ok(caller) =
                 accepted.inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot accept a connection"))
             else {
                 // Most likely, the process has too many open files.
@@ -70,6 +81,10 @@ impl Tunnels {
             let (tunnels, link, events) = (self.clone(), link.clone(), events.clone());
             forwarding.spawn(async move {
                 let _permit = permit;
+                let Some(local) = caller.admit(guest).await else {
+                    let _full = events.try_send(ConnectEvent::Failed(explain_other_user().into()));
+                    return;
+                };
                 if let Err(problem) = tunnels.forward(&link, choices, local).await {
                     tracing::debug!(target: "neblo", %problem, "a connection to a service failed");
                     // Many connections may fail for one reason, so some reports may be lost.
@@ -80,10 +95,22 @@ impl Tunnels {
     }
 
     /// Forwards the first connection to `listener` and no other. Fails if it breaks, because a Unix socket cannot show that.
-    async fn forward_first(&self, link: &ConnectLink, choices: Choices, listener: Listener) -> Result<(), NodeProblem> {
-        let accepted = listener.accept().await;
+    async fn forward_first(
+        &self,
+        link: &ConnectLink,
+        choices: Choices,
+        listener: Listener,
+        guest: Option<u32>,
+    ) -> Result<(), NodeProblem> {
+        let local = loop {
+            let accepted = listener.accept().await;
+            let caller =
+                accepted.map_err(|error| NodeProblem::failed(format!("cannot accept the connection: {error}")))?;
+            if let Some(local) = caller.admit(guest).await {
+                break local;
+            }
+        };
         drop(listener);
-        let local = accepted.map_err(|error| NodeProblem::failed(format!("cannot accept the connection: {error}")))?;
         self.forward(link, choices, local).await?.map_err(|_| explain_break(StreamState::Open, true))
     }
 
@@ -121,6 +148,12 @@ impl<F: FnMut(&[u8]) + Send> LocalStream for InspectWriter<Box<dyn LocalStream>,
     fn set_reset_on_close(&self, resets: bool) {
         self.get_ref().set_reset_on_close(resets);
     }
+}
+
+/// Explains a refused local connection. The system no longer tells whose it is once its program has closed it.
+fn explain_other_user() -> NodeProblem {
+    NodeProblem::failed("refused a connection of another user, or of a program that had closed it already")
+        .advise("if you mean to let another user in, add --user and that id")
 }
 
 /// Explains a broken connection. A service that is not running breaks it before it has answered.
@@ -189,8 +222,14 @@ mod tests {
             let (to, rates) = (to.clone(), rates.clone());
             crate::tasks::spawn(async move { forward(connection, to.connect().await?, &rates).await });
         });
-        let request =
-            ConnectRequest { link: link.to_string(), at: "0".into(), allow_weak: true, once: false, pause: None };
+        let request = ConnectRequest {
+            link: link.to_string(),
+            at: "0".into(),
+            allow_weak: true,
+            once: false,
+            pause: None,
+            user: None,
+        };
         let (sender, mut events) = mpsc::channel(8);
         let using = async {
             let at = loop {

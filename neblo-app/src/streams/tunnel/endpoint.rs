@@ -8,7 +8,7 @@ use neblo_platform::socket;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::problem::Problem;
+use crate::{problem::Problem, streams::local_users::is_from_own_user};
 
 /// A local address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -129,7 +129,7 @@ impl Endpoint {
         }
     }
 
-    /// Listens at the address. Other machines cannot connect.
+    /// Listens at the address. Other machines cannot connect, and other users cannot open a Unix socket.
     pub(crate) async fn listen(&self) -> io::Result<Listener> {
         Ok(match self {
             Self::Localhost(port) => Listener::Tcp(bind_localhost(*port).await?),
@@ -162,10 +162,10 @@ pub(crate) async fn bind_localhost(port: u16) -> io::Result<TcpListener> {
 
 /// Opens a Unix socket. It replaces one that a crashed program left behind.
 async fn bind_socket(path: &Path) -> io::Result<socket::Listener> {
-    match socket::Listener::bind(path) {
+    match socket::listen_privately(path) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse && socket::is_abandoned(path).await => {
             fs::remove_file(path)?;
-            socket::Listener::bind(path)
+            socket::listen_privately(path)
         }
         bound => bound,
     }
@@ -190,11 +190,42 @@ impl Listener {
     }
 
     /// Waits for the next connection.
-    pub(crate) async fn accept(&self) -> io::Result<Box<dyn LocalStream>> {
+    pub(crate) async fn accept(&self) -> io::Result<Caller> {
         match self {
-            Self::Tcp(listener) => prepare(listener.accept().await?.0),
-            Self::Unix(listener, _) => Ok(Box::new(listener.accept().await?.0)),
+            Self::Tcp(listener) => {
+                let (stream, client) = listener.accept().await?;
+                let ends = Some((client, stream.local_addr()?));
+                Ok(Caller { stream: prepare(stream)?, ends })
+            }
+            Self::Unix(listener, _) => Ok(Caller { stream: Box::new(listener.accept().await?.0), ends: None }),
         }
+    }
+
+    /// Returns whether it keeps other users of this computer out. At a port, only Linux tells who connects.
+    pub(crate) async fn is_private(&self) -> io::Result<bool> {
+        let Self::Tcp(listener) = self else { return Ok(true) };
+        let address = listener.local_addr()?;
+        Ok(is_from_own_user(address, address, None).await.is_some())
+    }
+}
+
+/// A local connection whose user is not checked yet.
+pub(crate) struct Caller {
+    stream: Box<dyn LocalStream>,
+    /// The addresses of client and server. A Unix socket needs none, because only its owner can open it.
+    ends: Option<(SocketAddr, SocketAddr)>,
+}
+
+impl Caller {
+    /// Returns the connection if it comes from this user, from root, or from `guest`. Otherwise, it resets the connection.
+    pub(crate) async fn admit(self, guest: Option<u32>) -> Option<Box<dyn LocalStream>> {
+        if let Some((client, server)) = self.ends
+            && is_from_own_user(client, server, guest).await == Some(false)
+        {
+            self.stream.reset();
+            return None;
+        }
+        Some(self.stream)
     }
 }
 

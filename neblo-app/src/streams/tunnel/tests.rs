@@ -78,6 +78,32 @@ async fn listener() -> (TcpListener, Endpoint) {
     (listener, endpoint)
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+#[ignore = "runs in .ci/long-tests"]
+async fn a_local_port_admits_no_other_user_than_its_guest() {
+    const GUEST: u32 = 60_001;
+    let listener = Endpoint::Localhost(0).listen().await.unwrap();
+    let port = listener.endpoint().unwrap().port().unwrap();
+    for (user, guest, is_admitted) in
+        [(0, None, true), (GUEST, None, false), (GUEST, Some(GUEST), true), (GUEST + 1, Some(GUEST), false)]
+    {
+        let socket = std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
+        std::os::unix::fs::fchown(&socket, Some(user), None).expect("only root can give a socket to another user");
+        let admitted = listener.accept().await.unwrap().admit(guest).await;
+        assert_eq!(admitted.is_some(), is_admitted, "{user} with the guest {guest:?}");
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn only_its_owner_can_open_a_local_socket() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("socket");
+    let _listener = Endpoint::Unix(path.clone()).listen().await.unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&path.metadata().unwrap()) & 0o777, 0o600);
+}
+
 /// Returns both ends of a local connection.
 async fn local() -> (TcpStream, Box<dyn LocalStream>) {
     let (listener, endpoint) = listener().await;

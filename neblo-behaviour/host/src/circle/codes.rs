@@ -22,9 +22,9 @@ const MAX_CODES: usize = 10_000;
 pub struct InviteOptions {
     /// A note that stays on this node.
     pub name: Option<String>,
-    /// Number of people that it counts for. Only the founder may set it. Default: one.
+    /// Number of people that it counts for, and of computers that it lets in. Only the founder may set it. Default: one.
     ///
-    /// With 0, its computers count as the inviter's own. Use that for your second computer or program, or you would pass for two people.
+    /// With 0, it lets in one computer, which counts as the inviter's own. Use that for your second computer or program, or you would pass for two people.
     /// The codes of other members always count so.
     pub people: Option<u8>,
 }
@@ -61,7 +61,9 @@ pub struct IssuedCode {
     pub is_recovered: bool,
     /// Whether it lets no further computer in.
     pub is_closed: bool,
-    /// Whether more computers have used it than it has people, and it is still open. Somebody else may have got it.
+    /// Whether more computers have used it than it has people. Somebody else may have got it. That can happen while this node is off.
+    ///
+    /// It ends when the user [closes](Host::close_code) the code, or takes it back.
     pub is_overused: bool,
     /// The computers that have used the code itself, the earliest first.
     pub used_by: Vec<PeerId>,
@@ -99,6 +101,9 @@ pub struct CircleStatus {
 
 impl Host {
     /// Makes a code with which others join. In a circle, it signs the code. It blocks until the storage has saved it.
+    ///
+    /// In a circle, this node [closes](Self::close_code) the code once its [people](InviteOptions::people) are in, or after two weeks. By
+    /// default, a code therefore lets in one computer. If the node is off then, it closes the code when it joins again.
     ///
     /// # Errors
     ///
@@ -153,7 +158,7 @@ impl Host {
             change(circle);
             Ok(circle.clone())
         };
-        tokio::task::spawn_blocking(move || host.change_circle(save)).await.map_err(|_| Error::Stopped)?
+        self.run_blocking(move || host.change_circle(save)).await
     }
 
     /// Saves a removal or closing that the protocol has just taken, and marks its code.
@@ -178,7 +183,7 @@ impl Host {
         let details = self.handle().details().await.map_err(Error::Protocol)?;
         let is_founder = own.find_founder_key(self.identity()).is_some();
         let is_overused =
-            |code: &circle::KnownCode| own.is_inviter(self.identity(), &code.inviter) && is_overused(code);
+            |code: &circle::KnownCode| own.is_inviter(self.identity(), &code.inviter) && own.is_overused(code);
         Ok(CircleStatus {
             is_founder,
             people_here: status.people_here,
@@ -260,7 +265,7 @@ impl Host {
                 is_removed: code.is_removed || known.is_removed,
                 is_recovered: code.is_recovered,
                 is_closed: known.is_closed,
-                is_overused: is_overused(&known),
+                is_overused: own.is_overused(&known),
                 used_by: users.map(|key| key.to_peer_id()).collect(),
             }
         };
@@ -317,6 +322,22 @@ impl Circle {
         Ok((code.read_key(), self.find_signer(identity, code.is_founders)?))
     }
 
+    pub(super) fn is_closed_automatically(&self, key: &CodeKey) -> bool {
+        self.codes.iter().any(|saved| saved.is_closed_automatically && saved.read_key() == *key)
+    }
+
+    pub(super) fn set_closed_automatically(&mut self, key: &CodeKey, is_automatic: bool) {
+        for saved in self.codes.iter_mut().filter(|saved| saved.read_key() == *key) {
+            saved.is_closed_automatically = is_automatic;
+        }
+    }
+
+    /// Returns whether too many computers have used a code, and its user has neither accepted nor removed them.
+    fn is_overused(&self, code: &circle::KnownCode) -> bool {
+        let has_too_many = code.members.len() > code.people.max(1).into();
+        has_too_many && !code.is_removed && (!code.is_closed || self.is_closed_automatically(&code.key))
+    }
+
     /// Returns whether this node has the key of `inviter`.
     fn is_inviter(&self, identity: &Keypair, inviter: &[u8]) -> bool {
         let keys = [Some(identity.clone()), self.find_founder_key(identity)];
@@ -326,8 +347,4 @@ impl Circle {
 
 pub(super) fn find_known(status: &circle::CircleStatus, inviter: &[u8], key: &CodeKey) -> circle::KnownCode {
     status.codes.iter().find(|code| code.key == *key && code.inviter == inviter).cloned().unwrap_or_default()
-}
-
-fn is_overused(code: &circle::KnownCode) -> bool {
-    code.members.len() > code.people.max(1).into() && !code.is_closed && !code.is_removed
 }

@@ -15,8 +15,10 @@ use super::{CodeError, Scheme, pasted::clean};
 pub(super) const MAX_TEXT: usize = 16 * 1024;
 /// Most bytes of a code without a length. Version 1 needs 117.
 const MAX_WITHOUT_LENGTH: usize = 1280;
-/// Most places in a text at which a code is looked for.
-const MAX_PLACES: usize = 8;
+/// Fewest characters after a prefix that count as a damaged code.
+const LEAST_DAMAGED: usize = 16;
+/// Characters that hold the version. Words hardly ever begin with them.
+const VERSION_CHARACTERS: usize = 2;
 /// Bytes of version and length.
 const HEADER: usize = 3;
 const CHECKSUM: usize = 4;
@@ -33,22 +35,37 @@ pub fn write(scheme: Scheme, version: u8, fields: &[u8]) -> String {
 }
 
 /// Reads a pasted code, in either case, with or without other words around it. Returns its version and its fields.
+///
+/// A text may repeat its code. It is refused if it also has another one, even a damaged one.
 pub fn read(scheme: Scheme, text: &str) -> Result<(u8, Vec<u8>), CodeError> {
     if text.len() > MAX_TEXT {
         return Err(CodeError::Foreign(None));
     }
     let cleaned = clean(text).to_ascii_uppercase();
     // A message may also mention the prefix, before or after the code.
-    let places: Vec<_> = cleaned.split(&scheme.prefix().to_ascii_uppercase()).skip(1).collect();
-    let mut failures = Vec::new();
-    for data in places.into_iter().rev().take(MAX_PLACES) {
+    let (mut codes, mut failures) = (Vec::new(), Vec::new());
+    for data in cleaned.split(&scheme.prefix().to_ascii_uppercase()).skip(1) {
+        let symbols = data.split(|c| !is_base32(&c)).next().unwrap_or_default();
         match read_at(scheme, data) {
-            Ok(code) => return Ok(code),
-            Err(error) => failures.push((data.chars().take_while(is_base32).count(), error)),
+            Ok(code) => codes.push((symbols, code)),
+            Err(error) => failures.push((symbols, error)),
         }
     }
-    let longest = failures.into_iter().max_by_key(|(len, _)| *len);
-    Err(longest.map_or_else(|| CodeError::Foreign(Scheme::find(text)), |(_, error)| error))
+    let Some((symbols, code)) = codes.pop() else {
+        let longest = failures.into_iter().max_by_key(|(symbols, _)| symbols.len());
+        return Err(longest.map_or_else(|| CodeError::Foreign(Scheme::find(text)), |(_, error)| error));
+    };
+    let has_other = codes.iter().any(|(_, other)| *other != code);
+    if has_other || failures.iter().any(|(damaged, _)| is_another_code(damaged, symbols)) {
+        return Err(CodeError::Several);
+    }
+    Ok(code)
+}
+
+/// Returns whether characters that are no valid code look like another one than `valid`. A preview may show only the start of that.
+fn is_another_code(damaged: &str, valid: &str) -> bool {
+    let has_same_version = damaged.get(..VERSION_CHARACTERS) == valid.get(..VERSION_CHARACTERS);
+    damaged.len() >= LEAST_DAMAGED && has_same_version && !valid.starts_with(damaged)
 }
 
 fn is_base32(c: &char) -> bool {
@@ -186,6 +203,28 @@ mod tests {
             let send = |code: &str| read(scheme, &format!("My {prefix} code:\n{code}\nCopy it from {prefix} on. Bye"));
             assert_eq!(send(&code), Ok((1, vec![7; 51])));
             assert_eq!(send(&code.replacen("a4d", "a4e", 1)), Err(CodeError::Checksum), "{code}");
+        }
+    }
+
+    #[test]
+    fn a_text_may_repeat_its_code_but_has_no_other() {
+        for scheme in [Scheme::Invitation, Scheme::Address, Scheme::Follow, Scheme::Connect] {
+            let [code, other] = [7, 8].map(|byte| write(scheme, 1, &[byte; 51]));
+            for text in [
+                format!("<{code}|{code}>"),
+                format!("<{code}|{}\u{2026}> Bye", &code[..50]),
+                format!("https://scanner.example/?url={}&data=05", code.replace(':', "%3A")),
+            ] {
+                assert_eq!(read(scheme, &text), Ok((1, vec![7; 51])), "{text}");
+            }
+            for text in [
+                format!("Fay: {code}\nGus: {other}"),
+                format!("{other}\n{}", format!("> {code}\n").repeat(20)),
+                format!("Fay: {}\nGus: {other}", &code[..50]),
+                format!("{code} {}", other.replace(':', "%3a")),
+            ] {
+                assert_eq!(read(scheme, &text), Err(CodeError::Several), "{text}");
+            }
         }
     }
 

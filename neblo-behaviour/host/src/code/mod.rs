@@ -44,4 +44,7 @@ pub enum CodeError {
     /// This line of a text from paper is missing, or has several slips. The first line after the prefix is 1.
     #[error("line {0} is wrong or missing")]
     Line(usize),
+    /// The text holds different codes, so nobody can tell which one is meant.
+    #[error("the text has several different codes")]
+    Several,
 }

@@ -49,8 +49,18 @@ pub(super) fn write(scheme: Scheme, bytes: &[u8]) -> String {
     format!("{}\n{}", scheme.prefix(), lines.collect::<Vec<_>>().join("\n"))
 }
 
-/// Reads a typed text, with or without its prefix.
+/// Reads a typed text, with or without its prefix. It refuses two different ones.
 pub(super) fn read(scheme: Scheme, text: &str) -> Result<Vec<u8>, CodeError> {
+    let bytes = read_first(scheme, text)?;
+    let lowercase = text.to_ascii_lowercase();
+    let mut parts = lowercase.split(scheme.prefix());
+    if parts.any(|part| read_first(scheme, part).is_ok_and(|other| other != bytes)) {
+        return Err(CodeError::Several);
+    }
+    Ok(bytes)
+}
+
+fn read_first(scheme: Scheme, text: &str) -> Result<Vec<u8>, CodeError> {
     let found = (text.len() <= MAX_TEXT).then(|| Scheme::find(text)).ok_or(CodeError::Foreign(None))?;
     let symbols = list_symbols(text);
     if found.is_some_and(|found| found != scheme) || found.is_none() && symbols.len() < LINE {
@@ -175,6 +185,13 @@ fn undo_misreading(typed: &[u8], is_right: impl Fn(&Line) -> bool) -> Option<Lin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn two_different_texts_are_refused() {
+        let [one, other] = [1, 2].map(|byte| write(Scheme::Recovery, &[byte; 60]));
+        assert_eq!(read(Scheme::Recovery, &format!("{one}\n\n{one}")), Ok(vec![1; 60]));
+        assert_eq!(read(Scheme::Recovery, &format!("{one}\n\n{other}")), Err(CodeError::Several));
+    }
 
     fn list_bytes() -> Vec<u8> {
         (0..64u8).map(|at| at.wrapping_mul(37)).collect()

@@ -1,10 +1,12 @@
 //! Cleans up pasted codes, addresses and links after mail, chats and documents changed them.
 
 /// Removes characters that no code or address contains, such as spaces, invisible characters, quotes, brackets and
-/// Markdown marks. It also removes punctuation at the end, and makes typographic hyphens plain.
+/// Markdown marks. It also removes punctuation at the end, makes typographic hyphens plain, and restores the colons
+/// of a code that a mail scanner has put into a link.
 pub fn clean(text: &str) -> String {
     let belongs = |c: &char| !is_stray(*c) && !matches!(c, '*' | '=' | '\\');
-    let mut cleaned: String = remove_colours(text).chars().filter(belongs).map(plain_sign).collect();
+    let plain: String = remove_colours(text).chars().filter(belongs).map(plain_sign).collect();
+    let mut cleaned = plain.replace("%3A", ":").replace("%3a", ":");
     cleaned.truncate(cleaned.trim_end_matches(['.', ',', ';', '!', '?', '_', '\u{2026}', '\u{3002}']).len());
     cleaned
 }

@@ -55,22 +55,18 @@ pub(super) async fn watch_circle(host: Weak<Inner>) {
         if is_dial_due {
             next_dial = clock.now() + DIAL_EVERY;
         }
-        let mut result = host.look_for_circle(is_dial_due).await.and(host.date_closings().await);
+        let mut result = host.look_for_circle(is_dial_due).await;
         if look > 0 || !host.has_known_addresses() {
             result = result.and(host.review_addresses(addresses, is_fresh).await);
         }
         if let Err(error) = result {
             tracing::debug!(target: "neblo", %error, "cannot look after the circle");
         }
-        let own = host.membership().circle;
-        let is_recovering = own.as_ref().is_some_and(|own| own.addresses_to_try.is_some());
-        // Only the connected members' clocks can date a closing.
-        let awaits_time =
-            !connected.is_empty() && own.is_some_and(|own| own.codes.iter().any(|code| code.has_undated_closing));
+        let is_recovering = host.membership().circle.is_some_and(|own| own.addresses_to_try.is_some());
         drop(host);
         if is_recovering {
             let _is_due = clock.timeout_at(next_dial - SETTLES_WITHIN, activity.wait_for_change()).await;
-        } else if look > 0 && !awaits_time {
+        } else if look > 0 {
             match doubts_until {
                 Some(until) => _ = clock.timeout_at(until, activity.wait_for_change()).await,
                 None => _ = activity.wait_for_change().await,

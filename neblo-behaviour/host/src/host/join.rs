@@ -9,7 +9,7 @@ use libp2p::Multiaddr;
 use neblo_behaviour::swarm::address::is_circuit;
 use neblo_behaviour::{Failure, Handle, State};
 
-use super::{Host, Request, Shared, circle_watch::watch_circle, reconnect::keep_reconnecting};
+use super::{Host, Request, Shared, circle_watch::watch_circle, code_watch::watch_codes, reconnect::keep_reconnecting};
 use crate::address::find_peer;
 use crate::error::Error;
 
@@ -84,6 +84,7 @@ impl Host {
         let naming = name_new_peers(self.handle().clone(), shared.clone(), bootstrap.clone());
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(naming));
         tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(watch_circle(Arc::downgrade(&self.0))));
+        tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(watch_codes(Arc::downgrade(&self.0))));
         if self.0.uses_network {
             tokio::spawn(self.0.leaving.clone().run_until_cancelled_owned(keep_reconnecting(Arc::downgrade(&self.0))));
         }

@@ -270,6 +270,20 @@ impl Closings {
         list_codes(chain).find(|(code, step)| !self.admits(code, &step.member)).map(|(code, _)| code)
     }
 
+    /// Lists the records that let this chain through codes which the `received` records close to it. Their sender may lack them.
+    pub(super) fn list_missed(&self, chain: &Chain, received: &[ClosingRecord]) -> Vec<ClosingRecord> {
+        let mut missed = Vec::new();
+        for (code, step) in list_codes(chain) {
+            let mut about = received.iter().filter(|record| record.code_id() == code);
+            let is_closed = about.clone().any(ClosingRecord::is_by_inviter);
+            let is_named = about.any(|record| record.members.contains(&step.member));
+            if is_closed && !is_named && self.admits(&code, &step.member) {
+                missed.extend(self.list_about(&code));
+            }
+        }
+        missed
+    }
+
     /// Lists the records about a code.
     pub(super) fn list_about(&self, code: &CodeId) -> Vec<ClosingRecord> {
         self.records().filter(|record| record.code_id() == *code).cloned().collect()

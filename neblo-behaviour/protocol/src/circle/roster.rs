@@ -266,6 +266,11 @@ impl<P: Peer> Roster<P> {
         is_of_member && self.closings.add(keys, record)
     }
 
+    /// Lists the closings that keep this node in, if the `received` ones alone would refuse it.
+    pub(crate) fn list_missed_closings(&self, received: &[ClosingRecord]) -> Vec<ClosingRecord> {
+        self.closings.list_missed(&self.chain, received)
+    }
+
     /// Lets new closings and removals take effect. Returns the records by which this node vouches, and the peers that came too late.
     pub(crate) fn apply_closings(&mut self, keys: &dyn Keys<P>) -> (Vec<ClosingRecord>, Vec<P>) {
         self.closings.update();
@@ -307,7 +312,7 @@ impl<P: Peer> Roster<P> {
     }
 
     /// Returns whether a code of this chain was taken back, or was closed before its member came.
-    pub(super) fn refuses(&self, chain: &Chain) -> bool {
+    pub(crate) fn refuses(&self, chain: &Chain) -> bool {
         self.find_removal(chain).is_some() || self.closings.find_closed(chain).is_some()
     }
 

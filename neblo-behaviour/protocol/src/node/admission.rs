@@ -6,6 +6,7 @@ use derive_where::derive_where;
 
 use super::link_lifetime::LinkEnd;
 use super::{Frame, Node, Output, Step, part};
+use crate::circle::ClosingMessage;
 use crate::context::Peer;
 use crate::ring::RingMessage;
 use crate::subgroup::SubgroupMessage;
@@ -68,13 +69,18 @@ impl<P: Peer> Node<P> {
         }
         if self.admits(from) {
             part!(self, step, |ctx| self.subgroups.on_member_heard(ctx, from));
-        } else if !is_about_passes(&frame) {
+        } else if !is_about_passes(&frame) && !self.may_prove_place(from, &frame) {
             self.held_frames.push(from, frame);
             part!(self, step, |ctx| self.subgroups.ask_for_pass(ctx, from));
             return None;
         }
         // A member that has missed the closing would let a latecomer in, and the circle would disagree. So it stays out by itself.
         (!self.subgroups.is_latecomer() || is_about_admission(&frame)).then_some(frame)
+    }
+
+    /// Returns whether a peer that this node takes for a latecomer sends closings. One of them may name it.
+    fn may_prove_place(&self, from: P, frame: &Frame<P>) -> bool {
+        matches!(frame, Frame::Closing(ClosingMessage::Closings(_))) && self.subgroups.refuses_as_latecomer(from)
     }
 
     /// Returns whether a message describes another small ring that a latecomer runs. This node must not leave its own ring for that one.

@@ -72,10 +72,26 @@ impl<P: Peer> Subgroups<P> {
             }
             ClosingMessage::Closings(ClosingList { closings }) => {
                 if circle.checks.take(ctx.now, party, closings.len() as u64) {
-                    self.add_closing_records(ctx, from, closings.into_inner());
+                    self.on_closings(ctx, from, closings.into_inner());
                 }
             }
         }
+    }
+
+    /// An inviter with an old backup closes its codes again, and names nobody. So its friends show it the closings that name them.
+    fn on_closings(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, mut records: Vec<ClosingRecord>) {
+        let is_member = self.admits(from);
+        let Some(circle) = &mut self.circle else { return };
+        if is_member {
+            let missed = circle.roster.list_missed_closings(&records);
+            if !missed.is_empty() && circle.answers.take(ctx.now, circle.roster.people().party(from), 1) {
+                send_closings(ctx, &Contact::bare(from), &missed);
+            }
+        } else {
+            // A latecomer's own records must not use up the room of the friend whose code it has.
+            records.retain(|record| !circle.roster.refuses(&record.by));
+        }
+        self.add_closing_records(ctx, from, records);
     }
 
     fn add_closing_records(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, mut records: Vec<ClosingRecord>) {

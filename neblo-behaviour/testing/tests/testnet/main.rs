@@ -1,6 +1,7 @@
 //! Tests the kit as a program's tests use it.
 
 mod circles;
+mod codes;
 mod faults;
 mod guests;
 mod healing;

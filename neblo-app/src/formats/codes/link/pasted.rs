@@ -29,16 +29,12 @@ pub(crate) fn read(text: &str) -> Result<Target, LinkError> {
         Some((_, link)) => split_root(link)?,
         None => split_root(skip_word(&text)).map_err(|error| explain(error, &text))?,
     };
-    let details = match split_scheme(rest) {
-        None => rest,
-        Some((details, next)) => {
-            // A copied web link often appears twice: as its text and as its target.
-            if split_root(next).is_ok_and(|(other, _)| other != root) {
-                return Err(LinkError::Several);
-            }
-            details
-        }
-    };
+    // A copied web link often appears twice: as its text and as its target.
+    let lower = rest.to_ascii_lowercase();
+    if lower.split(SCHEME).skip(1).any(|next| split_root(next).is_ok_and(|(other, _)| other != root)) {
+        return Err(LinkError::Several);
+    }
+    let details = split_scheme(rest).map_or(rest, |(details, _)| details);
     Ok(read_details(root, details).map_or(Target::Root(root), Target::Link))
 }
 

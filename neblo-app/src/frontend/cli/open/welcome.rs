@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    formats::codes::circle::Pasted,
     frontend::{
         api::{
             ErrorResponse, PageAddress,
@@ -39,6 +40,8 @@ impl Welcome {
         Router::new()
             .route("/v1/status", get(async || Json(json!({ "is_new": true }))))
             .route("/v1/join", post(join))
+            .route("/v1/join/needs-ipfs", post(needs_ipfs))
+            .route("/v1/join/through-ipfs", post(join_through_ipfs))
             .route("/v1/new", post(found))
             .with_state(self.clone())
     }
@@ -62,7 +65,18 @@ async fn join(
     State(welcome): State<Arc<Welcome>>,
     Json(code): Json<String>,
 ) -> Result<Json<PageAddress>, ErrorResponse> {
-    Ok(welcome.answer(welcome.commands.join(&code).await?))
+    Ok(welcome.answer(welcome.commands.join(&code, false).await?))
+}
+
+async fn needs_ipfs(Json(code): Json<String>) -> Result<Json<bool>, ErrorResponse> {
+    Ok(Json(Pasted::parse(&code)?.meets()))
+}
+
+async fn join_through_ipfs(
+    State(welcome): State<Arc<Welcome>>,
+    Json(code): Json<String>,
+) -> Result<Json<PageAddress>, ErrorResponse> {
+    Ok(welcome.answer(welcome.commands.join(&code, true).await?))
 }
 
 async fn found(

@@ -71,7 +71,9 @@ impl PageCalls {
             .route("/v1/program", get(describe))
             .route("/v1/autostart", post(set_autostart))
             .route("/v1/restart", post(restart))
-            .route("/v1/join", post(join))
+            .route("/v1/join", post(join_without_ipfs))
+            .route("/v1/join/needs-ipfs", post(needs_ipfs))
+            .route("/v1/join/through-ipfs", post(join_through_ipfs))
             .route("/v1/new", post(found))
             .route("/v1/switch", post(switch))
             .route("/v1/visit", post(visit))
@@ -133,11 +135,31 @@ async fn restart(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
     Ok(Json(calls.stop_for(AfterStop::Restart).await?))
 }
 
+/// Returns whether the page must ask its user about IPFS. A text for this node's own circle leaves that setting alone.
+async fn needs_ipfs(State(calls): State<Arc<PageCalls>>, Json(text): Json<String>) -> Answer<bool> {
+    let pasted = Pasted::parse(&text)?;
+    Ok(Json(pasted.meets() && pasted.network() != read_network(&calls.data_dir)))
+}
+
+async fn join_without_ipfs(
+    State(calls): State<Arc<PageCalls>>,
+    Json(text): Json<String>,
+) -> Answer<Option<PageAddress>> {
+    join(&calls, text, false).await
+}
+
+async fn join_through_ipfs(
+    State(calls): State<Arc<PageCalls>>,
+    Json(text): Json<String>,
+) -> Answer<Option<PageAddress>> {
+    join(&calls, text, true).await
+}
+
 /// Returns no address if this node takes the code. It restarts then. After a friend's new address, the page stays.
-async fn join(State(calls): State<Arc<PageCalls>>, Json(text): Json<String>) -> Answer<Option<PageAddress>> {
+async fn join(calls: &PageCalls, text: String, agrees_to_ipfs: bool) -> Answer<Option<PageAddress>> {
     let pasted = Pasted::parse(&text)?;
     if pasted.network() != read_network(&calls.data_dir) {
-        return Ok(Json(Some(calls.prepare_commands()?.join(&text).await?)));
+        return Ok(Json(Some(calls.prepare_commands()?.join(&text, agrees_to_ipfs).await?)));
     }
     let client = Client::new(&calls.data_dir);
     let (network, is_code) = match &pasted {

@@ -33,11 +33,19 @@ impl Commands {
         Self { named: if let DataDirs::Named(dir) = data_dirs { Some(dir.clone()) } else { None } }
     }
 
-    pub(in crate::frontend::cli) async fn join(&self, code: &str) -> Result<PageAddress, Problem> {
-        let pasted = Pasted::parse(code)?;
+    pub(in crate::frontend::cli) async fn join(
+        &self,
+        text: &str,
+        agrees_to_ipfs: bool,
+    ) -> Result<PageAddress, Problem> {
+        let pasted = Pasted::parse(text)?;
         let command = if matches!(pasted, Pasted::Recovery(_)) { "recover" } else { "join" };
         // Other users could read the code in a command line.
-        self.run(&[command, "-", "--background"], code).await?;
+        let mut args = vec![command, "-", "--background"];
+        if agrees_to_ipfs {
+            args.push("--meet-through-ipfs");
+        }
+        self.run(&args, text).await?;
         self.open(pasted.network()).await
     }
 

@@ -284,4 +284,6 @@ async fn check_framework(net: &Testnet) {
     cleo.join(|| ()).await.unwrap();
     net.wait_until(async || ann.describe_circle().await.unwrap().people_here == 3).await;
     assert!(ann.describe_circle().await.unwrap().is_founder);
+    // The codes of that release close too.
+    net.wait_until(async || ann.list_codes().await.unwrap().iter().filter(|code| code.is_closed).count() == 2).await;
 }

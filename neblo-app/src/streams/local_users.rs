@@ -17,7 +17,7 @@ const ROOT: u32 = 0;
 static LOOKUPS: Semaphore = Semaphore::const_new(2);
 
 /// Returns whether a connection comes from this user, or from `guest`. `None` if the system does not tell: only Linux does.
-pub(super) async fn is_from_own_user(client: SocketAddr, server: SocketAddr, guest: Option<u32>) -> Option<bool> {
+pub(crate) async fn is_from_own_user(client: SocketAddr, server: SocketAddr, guest: Option<u32>) -> Option<bool> {
     let _turn = LOOKUPS.acquire().await;
     match tasks::spawn_blocking(move || find_owner(client, server)).await {
         Ok(Owner::Unknown) => None,
