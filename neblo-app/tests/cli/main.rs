@@ -11,6 +11,7 @@ mod catalogue;
 mod circles;
 mod crashes;
 mod damage;
+mod defaults;
 mod failures;
 mod following;
 mod friends;

@@ -8,20 +8,7 @@ use neblo_behaviour::Clock;
 use neblo_host::{Builder, JoinCode};
 
 use super::{Files, hints};
-use crate::{
-    config::{Config, Overrides},
-    formats::{
-        codes::{address, invitation::InvitationError},
-        network::shorten_title,
-    },
-    frontend::output::Output,
-    node::{
-        DataDir, Node,
-        membership::{found_circle, prepare_to_accept},
-    },
-    problem::Problem,
-    randomness::Randomness,
-};
+use crate::{config::{Config, Overrides}, formats::{codes::{address, invitation::InvitationError}, network::shorten_title}, frontend::output::Output, node::{DataDir, Node, membership::{found_circle, prepare_to_accept, choose_open_network, would_enter_open_network}}, problem::Problem, randomness::Randomness};
 
 /// Default deadline, the same as for a [`Handle`](neblo_behaviour::Handle).
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -33,8 +20,8 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// use neblo_app::files::Options;
 ///
 /// // A network for tests on this machine.
-/// let options = Options::new("data", "share").with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
-/// let node = options.join().await?;
+/// let options = Options::new("data", "share").with_open_network(true).with_listen(["/ip4/127.0.0.1/tcp/0"]);
+/// let node = options.with_weak_anonymity(true).join().await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -48,6 +35,7 @@ pub struct Options {
     code: Option<JoinCode>,
     peers: Vec<String>,
     listen: Vec<String>,
+    allow_open: bool,
     allow_weak: bool,
     deadline: Duration,
     randomness: Randomness,
@@ -62,6 +50,7 @@ impl Options {
             code: None,
             peers: Vec::new(),
             listen: Vec::new(),
+            allow_open: false,
             allow_weak: false,
             deadline: DEADLINE,
             randomness: Randomness::System,
@@ -76,6 +65,15 @@ impl Options {
     pub fn from_code(data: impl AsRef<Path>, code: &str) -> Result<Self, Problem> {
         let code: JoinCode = code.parse().map_err(|error| Problem::usage(InvitationError::from(error).to_string()))?;
         Ok(Self { code: Some(code.clone()), ..Self::new(data, &code.network.name) })
+    }
+
+    /// Lets a new folder start or join an open network. Default: no.
+    ///
+    /// Anybody who finds one of its nodes can join, and fetch all that is listed. A [circle](Files::found) admits only invited people.
+    #[must_use]
+    pub fn with_open_network(mut self, allow: bool) -> Self {
+        self.allow_open = allow;
+        self
     }
 
     /// Adds peers to join through. One that answers is enough. Each address ends in `/p2p/<peer id>`.
@@ -161,7 +159,17 @@ impl Options {
             ..Overrides::default()
         };
         let config = Config::load(&data, over)?;
+        let is_choice = would_enter_open_network(&data, &config, clock.clone())?;
+        if is_choice && !self.allow_open {
+            return Err(Problem::usage(format!("the folder {} has no network yet", data.display())).hint(
+                "call `Files::found` or `Files::join_circle`; for an open network, which anybody can join, use \
+                 `Options::with_open_network`",
+            ));
+        }
         let data = DataDir::open_with_clock(&data, clock)?.with_randomness(self.randomness);
+        if is_choice {
+            choose_open_network(&data).map_err(hints::word)?;
+        }
         let mut node = Node::start_attached(data, config, attach).await.map_err(hints::word)?;
         if self.allow_weak {
             node.service().node.trust_everybody();
