@@ -57,6 +57,7 @@ pub struct Files {
     node: Node,
     handle: Handle,
     allow_weak: bool,
+    ask_leaders: bool,
     deadline: Duration,
 }
 
@@ -182,6 +183,9 @@ impl Files {
     /// # Errors
     ///
     /// The query is invalid, no leader answers, or the network is not ready at the deadline. An empty result is not an error.
+    ///
+    /// The words stay on this node. If its catalogue is partial, the search fails with [`Code::Partial`], unless you have allowed
+    /// [asking leaders](Options::with_asking_leaders).
     pub async fn search(&self, query: &str) -> Result<Vec<SearchHit>, Problem> {
         query::parse(query).map_err(|error| Problem::usage(error.to_string()))?;
         let request = SearchRequest {
@@ -189,6 +193,7 @@ impl Files {
             limit: HITS,
             timeout_ms: waiting::milliseconds(SEARCH_WITHIN),
             allow_weak: self.allow_weak,
+            ask_leaders: self.ask_leaders,
             ..SearchRequest::default()
         };
         let began = self.handle.clock().now();

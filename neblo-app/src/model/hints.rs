@@ -103,6 +103,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         }
         NextStep::CopyWholeLink => "copy the whole link, as `neblo publish` or `neblo search` printed it".into(),
         NextStep::ReadQueryHelp => "`neblo search --help` explains queries".into(),
+        NextStep::AskLeaders => "add --ask-leaders; other computers then read your words, but not who typed them".into(),
         NextStep::SearchAgain => "search again: neblo search".into(),
         NextStep::ListFolder { link } => format!("see what is there: neblo list {link}"),
         NextStep::GetNewVersion { link } => format!("fetch the new version: neblo get {link}"),

@@ -18,6 +18,10 @@ pub struct SearchRequest {
     /// Continue with fewer than four subgroup members.
     #[serde(default)]
     pub allow_weak: bool,
+    /// Send the query to all leaders if the catalogue is partial. They read it, but do not learn who asks. Without this, such a search
+    /// fails after the hits that the node has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ask_leaders: bool,
     /// Whether the command numbers the hits. The node then remembers them for `neblo get NUMBER`.
     #[serde(default)]
     pub(crate) numbered: bool,

@@ -81,7 +81,7 @@ pub struct Status {
     /// Seconds by which most peers' clocks are ahead of this computer's; negative if they are behind.
     #[serde(default)]
     pub clock_ahead: i64,
-    /// The peers that the node refuses until they upgrade, because they run a release before 0.2.6.
+    /// The peers that the node refuses until they upgrade, because their release is too old for this network.
     #[serde(default)]
     pub(crate) outdated_peers: Vec<String>,
     /// The computers of a small network. `None` in a larger one.

@@ -37,7 +37,7 @@ fn find_outdated_friend(net: &Net) -> Option<NodeProblem> {
     if net.host().peers().iter().any(|peer| !outdated.contains(&peer.id)) {
         return None;
     }
-    let problem = unreachable(&format!("your friend's node {friend} runs a release before 0.2.6"));
+    let problem = unreachable(&format!("your friend's node {friend} runs a release that is too old for this network"));
     Some(problem.advise("ask your friend to upgrade NEBLO"))
 }
 

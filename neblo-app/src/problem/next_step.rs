@@ -66,6 +66,8 @@ pub(crate) enum NextStep {
     CopyWholeLink,
     /// Read how queries are written.
     ReadQueryHelp,
+    /// Let leaders read the words of a search.
+    AskLeaders,
     /// Search again, for new numbers.
     SearchAgain,
     /// Look into the folder of this link.

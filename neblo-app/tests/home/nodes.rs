@@ -26,8 +26,8 @@ pub(crate) struct Net {
     pub(crate) hosts: Vec<Host>,
     /// Time at which all nodes were started.
     pub(crate) since: Instant,
-    /// The program of release 0.2.6, and how many of the first nodes run it.
-    released: Option<(PathBuf, usize)>,
+    /// The program of release 0.2.6, and the nodes that run it.
+    pub(crate) released: Option<(PathBuf, Vec<usize>)>,
     /// The settings of nodes that find each other by codes alone.
     settings: Option<String>,
     dir: TempDir,
@@ -58,13 +58,9 @@ impl Net {
 
     /// Starts a node on each host.
     pub(crate) fn start_on(lab: Lab, hosts: Vec<Host>) -> Self {
-        Self::start_mixed(lab, hosts, None)
-    }
-
-    /// The same, but the first nodes may run release 0.2.6.
-    pub(crate) fn start_mixed(lab: Lab, hosts: Vec<Host>, released: Option<(PathBuf, usize)>) -> Self {
         let dir = TempDir::with_prefix("neblo-home-").unwrap();
-        let mut net = Self { nodes: Vec::new(), hosts, since: Instant::now(), released, settings: None, dir, lab };
+        let mut net =
+            Self { nodes: Vec::new(), hosts, since: Instant::now(), released: None, settings: None, dir, lab };
         let first = net.launch(0);
         net.nodes.push(first);
         let others: Vec<_> = (1..net.hosts.len()).collect();
@@ -126,7 +122,7 @@ impl Net {
     pub(crate) fn join_with(&mut self, kind: Kind, invitation: &Value) {
         let host = self.lab.host(kind);
         let dir = self.make_data_dir();
-        let mut command = tie(&neblo());
+        let mut command = tie(&self.program(self.nodes.len()));
         command.args(["join", invitation["code"].as_str().unwrap(), "--data-dir"]).arg(&dir);
         self.since = Instant::now();
         let node = Node::start_command(command, &dir, |command| host.spawn(command));
@@ -178,7 +174,7 @@ impl Net {
 
     /// Whether a node runs release 0.2.6.
     fn is_released(&self, number: usize) -> bool {
-        self.released.as_ref().is_some_and(|(_, nodes)| number < *nodes)
+        self.released.as_ref().is_some_and(|(_, nodes)| nodes.contains(&number))
     }
 
     /// The program of a node.

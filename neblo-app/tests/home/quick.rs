@@ -6,6 +6,7 @@ use tempfile::TempDir;
 
 use crate::exchange::Exchange;
 use crate::harness::{Node, choose_deadline, neblo, wait_until};
+use crate::ipfs::found;
 use crate::lab::{Families, Lab};
 use crate::nodes::Net;
 use crate::router::Kind;
@@ -48,17 +49,23 @@ pub(crate) fn families() {
     net.fetch(3, &large, choose_deadline(end)).result.unwrap();
 }
 
-/// Nodes of release 0.2.6 and of this one are one network, and nodes at home reach both.
+/// Nodes of release 0.2.6 and of this one are one circle, and nodes at home reach both.
 pub(crate) fn released() {
     let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.2.6");
     let mut lab = Lab::open();
     let end = Instant::now() + Duration::from_secs(110);
-    let hosts = (0..4).map(|_| lab.host(Kind::Open)).collect();
-    let mut net = Net::start_mixed(lab, hosts, Some((released.into(), 2)));
+    let founder = lab.host(Kind::Open);
+    let mut net = Net::prepare(lab, "join_cost = 3\n".to_owned());
+    net.released = Some((released.into(), vec![1, 2]));
+    found(&founder, &net.make_data_dir(), &[]);
+    net.resume(founder);
+    for _ in 1..4 {
+        net.join(Kind::Open, 0);
+    }
     let ready = net.wait_ready(&net.all(), READY);
     assert!(!ready.contains(&None), "not all are ready: {ready:?}");
     for kind in [Kind::Port, Kind::Symmetric] {
-        net.join(kind, 2);
+        net.join(kind, 0);
     }
     let exchange = Exchange::run(&net, &pair_all(net.nodes.len()), READY, end);
     println!("{exchange}");

@@ -355,18 +355,18 @@ impl Host {
 
     /// Ends a program: closes all [connections](neblo_behaviour::net), waits while their bytes move, and then [leaves](Self::leave).
     ///
-    /// `Ok` means that all bytes that the program has written have arrived, and that other nodes have the data of its range handlers and
-    /// stores. Streams that are still open break.
+    /// `Ok` means that all bytes that the program has written have arrived, that the rows of its withdrawn publications are gone, and that
+    /// other nodes have the data of its range handlers and stores. Streams that are still open break.
     ///
     /// # Errors
     ///
-    /// Bytes or data may be lost, as for [`Handle::shutdown`]. The host has stopped all the same.
+    /// Bytes or data may be lost, or a row may stay, as for [`Handle::shutdown`]. The host has stopped all the same.
     pub async fn shutdown(&self) -> io::Result<()> {
-        let delivered = self.handle().drain_connections().await;
+        let finished = self.handle().finish_work().await;
         let migrates_data = self.handle().migrates_data();
         let left = self.leave_ring(if migrates_data { MIGRATE_WITHIN } else { LEAVE_WITHIN }).await;
         self.close().await;
-        delivered.and(if migrates_data { left.map_err(io::Error::from) } else { Ok(()) })
+        finished.and(if migrates_data { left.map_err(io::Error::from) } else { Ok(()) })
     }
 
     /// Leaves the network and stops, within six seconds and the storage's last write. Its folder and ports are free then.

@@ -154,6 +154,16 @@ impl SealedResolve {
     }
 }
 
+impl LeaderRequest {
+    /// Returns the ticket on the requester's path, if this is a request for a stream.
+    pub(crate) fn find_ticket(&mut self) -> Option<&mut [u8; 16]> {
+        match self {
+            Self::Resolve(Resolve { ticket, .. }) | Self::SealedResolve(SealedResolve { ticket, .. }) => Some(ticket),
+            _ => None,
+        }
+    }
+}
+
 /// Opens a target with the leader's secret. Returns the row's number and the requester's nonce.
 pub(crate) fn open_target<P: Peer>(
     keys: &dyn Keys<P>,

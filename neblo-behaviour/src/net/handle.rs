@@ -86,6 +86,8 @@ impl Handle {
 
     /// Opens a connection to a listener with this name. **Anybody may listen under any name,** so prefer [`dial`](Self::dial).
     ///
+    /// It starts the [catalogue](Self::catalogue), and finds the name there. No leader gets it, unless [you allow that](Self::with_asking_leaders).
+    ///
     /// # Errors
     ///
     /// The same as for [`dial`](Self::dial).

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use tokio::sync::Notify;
 
 use crate::address::OverlayAddr;
-use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
+use crate::protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
 
 /// A change of the [`Catalogue`](super::Catalogue).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +45,8 @@ struct Listener {
 pub(crate) struct CatalogueCopy {
     pub(crate) is_followed: bool,
     pub(crate) state: CatalogueState,
+    /// Whether its first load has ended.
+    was_loaded: bool,
     /// Whether the leader has named these rows over the present link. Otherwise, later ones may be missing.
     is_caught_up: bool,
     pub(crate) rows: BTreeMap<RowId, ShelfRow>,
@@ -78,14 +80,23 @@ impl CatalogueCopy {
     /// Returns the state for a search. A whole catalogue that has not caught up cannot say that a row does not exist.
     pub(crate) fn find_search_state(&self) -> CatalogueState {
         match self.state {
-            _ if !self.is_followed => CatalogueState::Partial,
             CatalogueState::Whole if !self.is_caught_up => CatalogueState::Loading,
             state => state,
         }
     }
 
+    /// Returns how the first load has ended, or `None` while it goes on.
+    pub(crate) fn find_first_load(&self) -> Option<Result<(), Failure>> {
+        match (self.is_closed, self.was_loaded) {
+            (true, _) => Some(Err(Failure::Closed)),
+            (false, true) => Some(Ok(())),
+            (false, false) => None,
+        }
+    }
+
     pub(crate) fn set_state(&mut self, state: CatalogueState) {
         self.state = state;
+        self.was_loaded |= state != CatalogueState::Loading;
         self.wake();
     }
 

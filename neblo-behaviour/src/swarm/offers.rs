@@ -26,7 +26,8 @@ pub enum OfferState {
     Announcing,
     /// A leader has it, so others can find it.
     Held,
-    /// The last try has failed. The node tries again, unless it has [stopped](Failure::Closed).
+    /// The last try has failed. The node tries again, unless it has [stopped](Failure::Closed), or the publication has
+    /// [expired](Failure::Invalid).
     Failed(Failure),
 }
 
@@ -51,7 +52,8 @@ impl Anonymity {
 /// A publication that a program wants to be announced.
 #[derive(Debug)]
 pub(super) struct WantedOffer {
-    pub(super) state: OfferState,
+    state: OfferState,
+    expiry_day: u32,
     /// `None` once a leader has stored it.
     announcement: Option<Announcement>,
     anonymity: Anonymity,
@@ -69,6 +71,14 @@ pub(super) struct WantedOffer {
 }
 
 impl WantedOffer {
+    /// Returns its state at a time in seconds since 1970. Leaders drop a row after its last day, and tell nobody.
+    pub(super) fn find_state(&self, unix: u64) -> OfferState {
+        if u64::from(self.expiry_day) < unix / 86_400 {
+            return OfferState::Failed(Failure::Invalid("the day of expiry has passed"));
+        }
+        self.state.clone()
+    }
+
     /// Whether no leader has stored it within this time.
     pub(super) fn is_late(&self, now: Instant, deadline: Duration) -> bool {
         self.state == OfferState::Announcing
@@ -127,6 +137,7 @@ impl Offers {
         }
         let wanted_offer = self.wanted_offers.entry(id).or_insert_with(|| WantedOffer {
             state: OfferState::Announcing,
+            expiry_day: announcement.expiry_day,
             announcement: Some(announcement),
             anonymity,
             lingers: false,
@@ -215,6 +226,11 @@ impl Offers {
                 self.commands.extend(wanted_offer.to_command());
             }
         }
+        self.take_queued_commands()
+    }
+
+    /// Takes the commands for the node, but starts no retry.
+    pub(super) fn take_queued_commands(&mut self) -> Vec<Command<PeerId>> {
         std::mem::take(&mut self.commands)
     }
 

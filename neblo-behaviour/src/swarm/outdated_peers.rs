@@ -1,4 +1,4 @@
-//! Remembers the peers that this node has refused because they run a release before 0.2.6, so that it can say who must upgrade.
+//! Remembers the peers that this node has refused because their release is too old, so that it can say who must upgrade.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -39,9 +39,9 @@ let shown = { from: [] };
 export const countNew = () => everything?.hits.filter(hit => isNew(hit.root) && !isOwn(hit)).length;
 const isOwn = hit => !hit.inside && state.publications.some(it => it.root === hit.root);
 
-async function search(query, is_typing = false) {
+async function search(query, options) {
   const answer = { query, hits: [], isCut: false };
-  for await (const event of stream('/v1/search', { query, limit: 1000, timeout_ms: 10_000, is_typing, looks_inside: query !== '*' })) {
+  for await (const event of stream('/v1/search', { query, limit: 1000, timeout_ms: 10_000, ...options, looks_inside: query !== '*' })) {
     if (event.event === 'hit' && !event.is_outdated) answer.hits.push(event);
     if (event.event === 'done') Object.assign(answer, { isCut: event.more, isAtHome: event.is_at_home, isPartial: event.answered < event.asked });
   }
@@ -56,7 +56,7 @@ async function refresh() {
   refreshAt = Infinity;
   try {
     // A node that is alone answers only from its last list.
-    const answer = await search('*', !state.status.ready);
+    const answer = await search('*', { is_typing: !state.status.ready });
     if (JSON.stringify(answer) !== JSON.stringify(everything)) {
       if (answer.hits.length) isNew = remember('', answer.hits.map(hit => hit.root));
       everything = answer;
@@ -84,7 +84,7 @@ async function narrow() {
   if (isNarrowing || !query) return;
   isNarrowing = true;
   // Half a query may be invalid. The list then narrows by names alone.
-  narrowed = await search(query, true).catch(() => ({ query, hits: [] }));
+  narrowed = await search(query, { is_typing: true }).catch(() => ({ query, hits: [] }));
   isNarrowing = false;
   redraw();
   if (query !== writeQuery()) narrow();
@@ -131,7 +131,11 @@ listen('forget', () => ([typed, narrowed, asked] = ['', null, null]));
 function submit(event) {
   event.preventDefault();
   if (findLink(typed)) useLink(typed, clear);
-  else if (everything?.isCut && !everything.isAtHome && writeQuery()) act('search', async () => (asked = await search(writeQuery())));
+}
+
+/** Only the button beside the question does this. Enter would send the words before the user has read it. */
+function askLeaders() {
+  act('search', async () => (asked = await search(writeQuery(), { ask_leaders: true })));
 }
 
 function explainList(query) {
@@ -155,7 +159,7 @@ function results() {
   return [
     everything.hits.length > 0 && toolbar(list, narrow),
     h('p.summary', { role: 'status' }, count > 0 && [words.count(count), ' ', explainList(query)]),
-    mayAsk && h('div.question', {}, h('p', {}, words.askNote), button(isRunning('search') ? words.loading : words.ask, submit, { key: 'ask', place: 'search' })),
+    mayAsk && h('div.question', {}, h('p', {}, words.askNote), button(isRunning('search') ? words.loading : words.ask, askLeaders, { key: 'ask', place: 'search' })),
     problemAt('search'),
     items,
     count === 0 && explainNone(),

@@ -36,6 +36,9 @@ pub(super) struct Browse {
     /// Continue even if the subgroup has fewer than 4 members, which hides little
     #[arg(long)]
     allow_weak: bool,
+    /// If your node lacks a part of the list, let others read which kind you want
+    #[arg(long)]
+    ask_leaders: bool,
 }
 
 fn parse_kind(text: &str) -> Result<String, String> {
@@ -47,7 +50,9 @@ impl Browse {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
         match self.folder {
             Some(folder) => list_folder(env, &folder, self.allow_weak).await,
-            None => Search::for_browsing(self.kind, self.by, self.limit, self.allow_weak).run(env).await,
+            None => {
+                Search::for_browsing(self.kind, self.by, self.limit, self.allow_weak, self.ask_leaders).run(env).await
+            }
         }
     }
 }

@@ -36,9 +36,10 @@ Examples:
 In a terminal, each hit has a number: `neblo get 3` downloads it, and
 `neblo list 3` shows what is in a folder. Other programs get links.
 
-Your node searches at home. It warns you if it must ask others.
+Your node searches at home. Only --ask-leaders lets your words leave it.
 Other users of this machine can see your commands, but not standard input.
-The exit code is 4 if nothing matches, and 5 if nobody answers.")]
+The exit code is 4 if nothing matches, 5 if nobody answers, and 7 if your
+node could search only a part of what is shared.")]
 pub(super) struct Search {
     /// Words, "phrases", prefix*, AND/OR/NOT, size:>1MB, type:pdf, tag:k=v
     #[arg(value_name = "QUERY")]
@@ -55,6 +56,9 @@ pub(super) struct Search {
     /// Continue even if the subgroup has fewer than 4 members, which hides little
     #[arg(long)]
     allow_weak: bool,
+    /// If your node lacks a part of the list, let others read and answer the query
+    #[arg(long)]
+    ask_leaders: bool,
 
     /// The order of `neblo browse`.
     #[arg(skip)]
@@ -74,9 +78,15 @@ pub(super) fn parse_seconds(text: &str) -> Result<f64, String> {
 
 impl Search {
     /// Creates the search for everything, or for one kind.
-    pub(super) fn for_browsing(kind: Option<String>, order: Order, limit: u16, allow_weak: bool) -> Self {
+    pub(super) fn for_browsing(
+        kind: Option<String>,
+        order: Order,
+        limit: u16,
+        allow_weak: bool,
+        ask_leaders: bool,
+    ) -> Self {
         let query = kind.map(|kind| format!("type:{kind}")).into_iter().collect();
-        Self { query, links: false, limit, timeout: TIMEOUT, allow_weak, browsing: Some(order) }
+        Self { query, links: false, limit, timeout: TIMEOUT, allow_weak, ask_leaders, browsing: Some(order) }
     }
 
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
@@ -97,6 +107,7 @@ impl Search {
             limit: usize::from(self.limit),
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             allow_weak: self.allow_weak,
+            ask_leaders: self.ask_leaders,
             numbered,
             terminal: identify_terminal(),
             order: self.browsing.unwrap_or_default(),

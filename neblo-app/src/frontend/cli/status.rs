@@ -382,7 +382,7 @@ fn describe_clock(ahead: i64) -> String {
 
 /// Says that a peer must upgrade.
 pub(super) fn describe_outdated(peer: &str) -> String {
-    format!("{peer} runs a release before 0.2.6, so your node refuses it: ask its user to upgrade")
+    format!("{peer} runs a release that is too old for this network, so your node refuses it: ask its user to upgrade")
 }
 
 /// Describes how others reach the node. With `advises`, it also says what the user can do.

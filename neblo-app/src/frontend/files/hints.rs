@@ -17,6 +17,7 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             NextStep::FoundCircle => "found a circle with `Files::found`".into(),
             NextStep::Invite => "start another node with a code from `Files::invite`".into(),
             NextStep::AllowWeak => "start more nodes, or accept fewer with `Options::with_weak_anonymity`".into(),
+            NextStep::AskLeaders => "let leaders read the query with `Options::with_asking_leaders`".into(),
             NextStep::AskForReachableCode | NextStep::AskForMatchingCode | NextStep::AskWhetherRunning { .. } => {
                 "check the peer's address, and that it runs on the same network".into()
             }

@@ -48,6 +48,7 @@ pub struct Options {
     peers: Vec<String>,
     listen: Vec<String>,
     allow_weak: bool,
+    ask_leaders: bool,
     deadline: Duration,
 }
 
@@ -61,6 +62,7 @@ impl Options {
             peers: Vec::new(),
             listen: Vec::new(),
             allow_weak: false,
+            ask_leaders: false,
             deadline: DEADLINE,
         }
     }
@@ -93,6 +95,13 @@ impl Options {
     #[must_use]
     pub fn with_weak_anonymity(mut self, allow: bool) -> Self {
         self.allow_weak = allow;
+        self
+    }
+
+    /// Lets a search send its query to all leaders if the node's catalogue is partial. They read it, but do not learn who asks.
+    #[must_use]
+    pub fn with_asking_leaders(mut self, allow: bool) -> Self {
+        self.ask_leaders = allow;
         self
     }
 
@@ -157,7 +166,8 @@ impl Options {
         // Calls say what is missing until the node has joined.
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);
-        Ok(Files { node, handle, allow_weak: self.allow_weak, deadline: self.deadline })
+        let handle = handle.with_asking_leaders(self.ask_leaders);
+        Ok(Files { node, handle, allow_weak: self.allow_weak, ask_leaders: self.ask_leaders, deadline: self.deadline })
     }
 }
 

@@ -9,6 +9,7 @@ mod leaving;
 mod padding;
 #[cfg(all(unix, feature = "commands"))]
 mod programs;
+mod searches;
 mod stand_in;
 #[cfg(target_os = "linux")]
 mod stored;

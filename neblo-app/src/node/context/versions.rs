@@ -36,7 +36,9 @@ impl Context {
         // Only queries with words can be too long.
         let query = tag.encode().unwrap_or_default();
         let key = memmem::Finder::new(if let Query::Tag { key, .. } = &tag { key.as_str() } else { "" }).into_owned();
-        let handle = self.handle().clone().with_weak_anonymity(allow_weak);
+        // The tag is a hash, and no word of the user.
+        let handle =
+            self.handle().clone().with_weak_anonymity(allow_weak).with_asking_leaders(true).with_deadline(window);
         handle.search(query, limit, window, move |row| key.find(&row.payload).is_some())
     }
 

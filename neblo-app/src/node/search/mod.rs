@@ -1,4 +1,4 @@
-//! Searches in the catalogue, and asks leaders only if that is partial. Each content becomes one hit.
+//! Searches in the catalogue, and asks leaders only if that is partial and the user allows it. Each content becomes one hit.
 
 mod directory;
 mod numbered_lists;
@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use self::numbered_lists::{NumberedHits, NumberedLists};
 use super::{context::Context, failure};
 use crate::{
+    config::Policy,
     formats::{
         codes::link::{Inside, Kind},
         metadata::{Metadata, media_type_of, versions::is_version_tag},
@@ -35,8 +36,8 @@ const LOADS_WITHIN: Duration = Duration::from_secs(3);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(8);
 const MAY_BE_OLD: &str =
     "your node has been away, and has not caught up yet: new files may be missing, so search again in a moment";
-const ASKS_LEADERS: &str = "other computers read the words of this search, but not who typed them: some run an older version of \
-                            NEBLO, or too much is shared to keep it all here";
+const PARTIAL: &str = "cannot search everything: your node has only a part of the list of what is shared, because it is very long or \
+                       a leader is silent";
 
 /// The leaders of a search, counted.
 #[derive(Clone, Copy, Debug, Default)]
@@ -104,6 +105,9 @@ impl Search {
         // The catalogue counts as one leader.
         let mut leaders = LeaderCount { answered: u32::from(state == CatalogueState::Whole), asked: 1 };
         if state == CatalogueState::Partial && !request.is_typing && !found.exceeds_limit {
+            if !self.may_ask_leaders(&request) {
+                return Err(NodeProblem::new(Code::Partial, PARTIAL).next(NextStep::AskLeaders));
+            }
             self.node.check_nodes("search", request.allow_weak).await?;
             if let Some(message) = self.node.check_anonymity().await? {
                 let _reader_gone = events.send(SearchEvent::Warning { message }.into()).await;
@@ -125,6 +129,12 @@ impl Search {
         let _reader_gone =
             events.send(CommandSearchEvent { is_at_home: state != CatalogueState::Partial, ..done.into() }).await;
         Ok(())
+    }
+
+    /// Returns whether leaders may read a query. The search for everything has no word. The paper's policy has no catalogue, and its
+    /// user has chosen that.
+    fn may_ask_leaders(&self, request: &SearchRequest) -> bool {
+        request.ask_leaders || request.query.trim() == "*" || self.node.config().paths.policy == Policy::Paper
     }
 
     /// Sends the hits in the catalogue to the user. Returns how much of the network it covers.
@@ -186,10 +196,6 @@ impl Search {
         events: &mpsc::Sender<CommandSearchEvent>,
         found: &mut Found,
     ) -> Result<LeaderCount, NodeProblem> {
-        // The paper's policy has no catalogue, and its user has chosen that.
-        if request.query.trim() != "*" && self.node.config().paths.policy == crate::config::Policy::Hardened {
-            let _reader_gone = events.send(SearchEvent::Warning { message: ASKS_LEADERS.to_owned() }.into()).await;
-        }
         let leaders = self.send_hits(query, request, events, found).await?;
         // Leaders know only whole words and their beginnings. Many people type `photo` for `photos`.
         match query.widen().filter(|_| found.count == 0 && leaders.all_answered()) {

@@ -3,6 +3,7 @@
 mod incoming_streams;
 mod publications;
 mod publisher;
+mod removals;
 mod requester;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,8 @@ use std::time::Duration;
 use incoming_streams::IncomingStreams;
 use publications::Publications;
 use publisher::PublishRequest;
+use removals::Removals;
+pub(crate) use removals::RowState;
 use requester::{OpenLookup, PendingStream};
 use visibility::Visibility;
 use withdrawals::Withdrawals;
@@ -48,6 +51,8 @@ pub enum ClientEvent {
     Answer(Token, Answer),
     /// A leader has stored this publication.
     Stored(PublicationId),
+    /// The rows of some withdrawn publications are gone, or one of them is announced again.
+    WithdrawalsEnded,
     /// Accept a stream for a publication of this peer.
     AcceptStream {
         stream: u64,
@@ -98,6 +103,7 @@ pub struct Client<P> {
     /// Unanswered announcements and renewals by request number.
     unanswered: BTreeMap<u64, PublishRequest>,
     withdrawals: Withdrawals<P>,
+    removals: Removals,
     /// Interval of renewals: two thirds of the time for which a leader keeps a publication.
     renew_every: Duration,
     /// Whether to announce everything over a second path too.
@@ -138,6 +144,7 @@ impl<P: Peer> Client<P> {
             publications: Publications::default(),
             unanswered: BTreeMap::new(),
             withdrawals: Withdrawals::default(),
+            removals: Removals::default(),
             new_until: BTreeMap::new(),
             lookups: BTreeMap::new(),
             streams: BTreeMap::new(),

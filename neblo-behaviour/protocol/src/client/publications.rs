@@ -41,6 +41,8 @@ pub(super) struct Publication {
     pub(super) tokens: Vec<Token>,
     /// Whether the subgroup is large enough, or need not be.
     pub(super) may_send: bool,
+    /// When this peer has first sent it to a leader.
+    pub(super) sent_at: Option<Time>,
     /// Its state on the publishing path and on the second one.
     pub(super) paths: [PathState; 2],
 }
@@ -237,12 +239,10 @@ impl Publications {
         Some(publication)
     }
 
-    /// Removes the publications whose last day is before `today`.
-    pub(super) fn remove_expired(&mut self, today: u32) {
+    /// Lists the publications whose last day is before `today`.
+    pub(super) fn list_expired(&self, today: u32) -> Vec<PublicationId> {
         let expired = self.iter().filter(|(_, publication)| publication.announcement.expiry_day < today);
-        for id in expired.map(|(id, _)| id).collect::<Vec<_>>() {
-            self.remove(id);
-        }
+        expired.map(|(id, _)| id).collect()
     }
 
     /// Changes one publication.

@@ -119,6 +119,9 @@ impl<P: Peer> Client<P> {
             false => random_bytes(ctx.rng),
         };
         self.withdrawals.cancel(registration);
+        if self.removals.cancel(id, registration) {
+            ctx.emit(ClientEvent::WithdrawalsEnded);
+        }
         let publication = Publication {
             announcement,
             key,
@@ -127,6 +130,7 @@ impl<P: Peer> Client<P> {
             exposed_since: None,
             tokens: vec![token],
             may_send,
+            sent_at: None,
             paths: [PathState { due: Time(0), unanswered: false, stored: false }; 2],
         };
         self.publications.insert(id, publication);
@@ -139,7 +143,10 @@ impl<P: Peer> Client<P> {
     pub fn withdraw(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
         let Some(publication) = self.publications.remove(id) else { return };
         // In a circle, a row of an earlier run may wait under the same registration.
-        if publication.may_send || ctx.paths.people().is_circle() {
+        if publication.sent_at.is_none() && !ctx.paths.people().is_circle() {
+            self.removals.finish_unless_pending(id);
+        } else {
+            self.removals.begin(id, publication.registrations(), publication.sent_at);
             publication.registrations().for_each(|registration| self.withdrawals.add(registration));
             self.send_withdrawals(ctx);
             self.schedule_check(ctx);
@@ -149,8 +156,13 @@ impl<P: Peer> Client<P> {
         }
     }
 
-    /// Forgets a publication, and tells no leader.
+    /// Stops serving a publication as if this peer had gone. In a circle, it tells no leader.
     pub(crate) fn abandon(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId) {
+        if !ctx.paths.people().is_circle() {
+            // There, a row goes with its publisher anyway.
+            self.withdraw(ctx, id);
+            return self.removals.set_owed(id, false);
+        }
         let Some(publication) = self.publications.remove(id) else { return };
         // The answer to one of these would cause a withdrawal.
         for request in self.unanswered.values_mut() {
@@ -204,7 +216,11 @@ impl<P: Peer> Client<P> {
         let today = day_at(ctx.unix);
         // After a jump, the date may be wrong, and nobody would announce them again. The leader declines them until the next midnight.
         if std::mem::replace(&mut self.last_day, today).checked_add(1) == Some(today) {
-            self.publications.remove_expired(today);
+            for id in self.publications.list_expired(today) {
+                // Leaders drop these rows by themselves.
+                self.publications.remove(id);
+                self.removals.finish(id);
+            }
         }
         while self.unanswered.first_key_value().is_some_and(|(_, sent)| sent.at + ANSWERED_WITHIN <= ctx.now) {
             self.unanswered.pop_first();
@@ -259,6 +275,7 @@ impl<P: Peer> Client<P> {
             let Some(announce) = announce else { continue };
             let registration = announce.registration;
             if self.visibility.send_request(ctx, purpose, LeaderRequest::Announce(announce)) {
+                self.publications.change(id, |publication| _ = publication.sent_at.get_or_insert(now));
                 self.on_publish_request_sent(ctx.now, purpose, request, &[registration]);
             }
         }

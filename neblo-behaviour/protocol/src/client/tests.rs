@@ -81,7 +81,7 @@ impl Owner {
         let mut owner = Self { client: Client::new(lasts, second_path), paths: Paths::new(config, 0) };
         let relays = [1, 2].map(Contact::bare).to_vec();
         let subgroup = OverlayAddr(1);
-        let view = View { subgroup, leader: Contact::bare(9), leader_key: [0; 32], relays };
+        let view = View { subgroup, leader: Contact::bare(9), leader_key: Some([0; 32]), relays };
         let open = at(&mut owner, 0, |_, ctx| {
             ctx.on_paths(|paths, ctx| {
                 paths.set_views(ctx, vec![view], Some(subgroup), None);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use derive_where::derive_where;
 
 use super::publications::{PATHS, REPEAT_AFTER};
-use super::{Client, ClientCtx};
+use super::{Client, ClientCtx, ClientEvent};
 use crate::address::OverlayAddr;
 use crate::codec::List;
 use crate::context::{Peer, Time};
@@ -18,7 +18,7 @@ use crate::leader_rpc::{LeaderRequest, MAX_RENEWED, Renew, Withdraw};
 type Registration = [u8; 16];
 
 /// Most withdrawals without a confirmation: as many as a peer has publications. A further one replaces any other.
-const MAX_UNCONFIRMED: usize = 100_000;
+pub(super) const MAX_UNCONFIRMED: usize = 100_000;
 /// Most requests on their way. The rest follow as the leader answers, so that they fill no lane.
 const MAX_IN_FLIGHT: usize = 192;
 /// Most confirmed withdrawals that a circle repeats to a later leader. The oldest goes first.
@@ -131,6 +131,9 @@ impl<P: Peer> Client<P> {
     /// Sends the withdrawals that wait, and those that the leader has not confirmed in time.
     pub(super) fn send_withdrawals(&mut self, ctx: &mut ClientCtx<'_, P>) {
         let now = ctx.now;
+        if self.find_withdrawal_wait(now).is_none() && self.removals.finish_at_former_leader() {
+            ctx.emit(ClientEvent::WithdrawalsEnded);
+        }
         if let Some(purpose) = self.withdrawals.take_back(|batch| now.since(batch.sent_at) >= REPEAT_AFTER) {
             self.count_miss(ctx, purpose, REPEAT_AFTER);
         }
@@ -142,7 +145,9 @@ impl<P: Peer> Client<P> {
         let oldest = self.withdrawals.in_flight.values().map(|batch| batch.sent_at).min();
         let waits_for_path = !self.withdrawals.unsent.is_empty();
         let waits_since = if waits_for_path { oldest.or(Some(now)) } else { oldest };
-        self.withdrawals.next_attempt = waits_since.map(|since| since + REPEAT_AFTER);
+        let next_repeat = waits_since.map(|since| since + REPEAT_AFTER);
+        let listed_until = self.withdrawals.listed_until.filter(|_| self.removals.waits_for_former_leader());
+        self.withdrawals.next_attempt = next_repeat.into_iter().chain(listed_until).min();
     }
 
     /// Sends some withdrawals over the path for a purpose. Returns false if that is not ready.
@@ -187,6 +192,7 @@ impl<P: Peer> Client<P> {
     ) {
         let Some(batch) = self.withdrawals.in_flight.remove(&request) else { return };
         let leader = ctx.paths.find_leader(batch.purpose).filter(|_| ctx.paths.people().is_circle());
+        let recent_move = self.withdrawals.moved_at.filter(|moved_at| ctx.now.since(*moved_at) < LISTED_AFTER_MOVE);
         let mut is_progress = false;
         for registration in batch.registrations {
             if !unknown.contains(&registration) {
@@ -194,12 +200,14 @@ impl<P: Peer> Client<P> {
                 continue;
             }
             is_progress = true;
+            self.removals.confirm(registration, recent_move);
             if let Some((_, leader)) = leader {
                 self.withdrawals.record_confirmation(ctx.now, registration, leader);
             }
         }
         // A leader that confirms nothing gets the next attempt only after a pause.
         if is_progress {
+            ctx.emit(ClientEvent::WithdrawalsEnded);
             self.withdrawals.listed_until = self.withdrawals.moved_at.map(|moved_at| moved_at + LISTED_AFTER_MOVE);
             self.send_withdrawals(ctx);
             self.schedule_check(ctx);

@@ -58,7 +58,7 @@ pub(super) fn run_at(
         let relays = vec![Contact::bare(END.last_relay)];
         paths.set_views(
             ctx,
-            vec![View { subgroup, leader: Contact::bare(0), leader_key: [0; 32], relays }],
+            vec![View { subgroup, leader: Contact::bare(0), leader_key: Some([0; 32]), relays }],
             None,
             Some(subgroup),
         );

@@ -141,9 +141,15 @@ pub enum Failure {
     /// Exits have got the message, and none has published it in time.
     #[error("the message has not come back from the topic: it may be invalid or a duplicate, or the exits drop it")]
     NotPublished,
-    /// No known peer let this node join, and it has refused some because they run a release before 0.2.6.
-    #[error("known peers run a release before 0.2.6: their users must upgrade")]
+    /// No known peer let this node join, and it has refused some because their release is too old for this network.
+    #[error("known peers run a release that is too old for this network: their users must upgrade")]
     OutdatedPeers,
+    /// A leader may still list a publication that this node has withdrawn.
+    #[error("a withdrawn publication may still be listed: no leader has confirmed that its row is gone")]
+    StillListed,
+    /// Only leaders could answer a search, and its caller has not allowed to ask them.
+    #[error("the catalogue is partial: allow asking leaders, who then read the words of the search")]
+    PartialCatalogue,
 }
 
 impl Failure {
@@ -168,6 +174,7 @@ impl Failure {
             Self::NextHopDied
             | Self::NoHolder
             | Self::Unconfirmed
+            | Self::StillListed
             | Self::StreamRefused(Refusal::Unknown | Refusal::Unreachable) => (ErrorKind::HostUnreachable, true),
             // A node that has not joined may be joining in another task.
             Self::NotSubscribed
@@ -180,6 +187,7 @@ impl Failure {
             | Self::CircleFull
             | Self::LeadsAlone => (ErrorKind::NetworkUnreachable, true),
             Self::TooFewRelays { obstacle, .. } => (ErrorKind::NetworkUnreachable, *obstacle == Obstacle::NoRoom),
+            Self::PartialCatalogue => (ErrorKind::PermissionDenied, false),
             Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
                 (ErrorKind::PermissionDenied, false)
             }

@@ -129,7 +129,7 @@ pub enum Command<P> {
         /// Publish even with fewer than four subgroup members (design D18).
         allow_weak: bool,
     },
-    /// Withdraw a publication. Ends with `Ok`.
+    /// Withdraw a publication. Ends with `Ok` once its row is gone, or fails if the node does not know it. With the token 0, nobody waits.
     Withdraw { token: Token, publication: PublicationId },
     /// Search at all leaders. Answers with any number of `Hits`, then `LookupEnded` or `Failed`.
     Lookup {
@@ -230,4 +230,6 @@ pub enum Command<P> {
     Abandon { publication: PublicationId },
     /// Set whether this node should be a client, which owns no range (design D48). No answer follows.
     SetClientMode { is_client: bool },
+    /// Wait for all withdrawals. Ends with `Ok` once their rows are gone.
+    AwaitWithdrawals { token: Token },
 }

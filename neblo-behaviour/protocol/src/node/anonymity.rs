@@ -6,7 +6,7 @@ use crate::catalogue_rpc::is_catalogue_news;
 use crate::client::AnonymitySet;
 use crate::context::Peer;
 use crate::directory::DirectoryMessage;
-use crate::interface::{Answer, CatalogueState, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
+use crate::interface::{CatalogueState, Command, Event, Purpose, Search, Status, StreamHeader, Verdict};
 use crate::path::PathMessage;
 
 /// The usual mechanism.
@@ -104,11 +104,7 @@ pub(super) trait Anonymity<P: Peer>: Sync {
                 );
                 Node::answer_failure(step, token, announce);
             }
-            Command::Withdraw { token, publication } => {
-                part!(node, step, over_paths | ctx | node.client.withdraw(ctx, publication));
-                node.call_open_client(step, |client, ctx| client.withdraw(ctx, publication));
-                Node::answer(step, token, Answer::Ok);
-            }
+            Command::Withdraw { token, publication } => node.withdraw(step, token, publication),
             Command::Lookup { token, query, limit, window, allow_weak } => {
                 let (set, search) = (node.prepare_anonymity_set(step), Search { query, limit, window });
                 let look_up =

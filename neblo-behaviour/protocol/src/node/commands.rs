@@ -76,12 +76,15 @@ impl<P: Peer> Node<P> {
             | Command::DirectoryAnswer { .. }
             | Command::FollowCatalogue { .. }
             | Command::ReplayRows => self.mechanism.on_command(self, step, command),
-            Command::Abandon { publication } if self.config.circle.is_some() && !self.config.path_policy.is_paper() => {
+            Command::AwaitWithdrawals { token } => self.await_withdrawals(step, token, None),
+            // There, a row goes with its publisher anyway.
+            Command::Abandon { publication } if self.config.path_policy.is_paper() => {
+                self.on_command(step, Command::Withdraw { token: 0, publication });
+            }
+            Command::Abandon { publication } => {
                 part!(self, step, over_paths | ctx | self.client.abandon(ctx, publication));
                 self.call_open_client(step, |client, ctx| client.abandon(ctx, publication));
             }
-            // There, a row goes with its publisher anyway.
-            Command::Abandon { publication } => self.on_command(step, Command::Withdraw { token: 0, publication }),
             Command::Status { token } => {
                 let status = self.status();
                 Self::answer(step, token, Answer::Status(Box::new(status)));
@@ -143,6 +146,7 @@ impl<P: Peer> Node<P> {
         if self.subscription.token == Some(token) {
             self.stop_joining(step);
         }
+        self.awaited_withdrawals.remove(&token);
         part!(self, step, |ctx| self.topics.cancel_call(ctx, token));
         self.mechanism.on_command(self, step, Command::Cancel { token });
     }

@@ -202,6 +202,7 @@ impl<P: Peer> Node<P> {
         match event {
             ClientEvent::Answer(token, answer) => Self::answer(step, token, answer),
             ClientEvent::Stored(publication) => Self::emit(step, Event::Held(publication)),
+            ClientEvent::WithdrawalsEnded => self.answer_withdrawals(step),
             ClientEvent::AcceptStream { stream, publication, secret } => {
                 step.out.push(Output::StreamAccepted { stream, publication, secret });
             }

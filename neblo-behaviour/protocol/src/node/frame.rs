@@ -26,7 +26,7 @@ record! {
     pub struct Hello {
         /// Protocol versions of the sender, as a bit set (bit 1 = version 1).
         1 => versions: u64,
-        /// Features and notices, as a bit set. See [`TWIN`](Hello::TWIN) and [`LIMITED_CIRCUIT`](Hello::LIMITED_CIRCUIT).
+        /// Features and notices, as a bit set. The constants of this type name the bits.
         2 => features: u64,
         /// A random number that identifies this run of the node.
         3 => incarnation: u64,
@@ -54,6 +54,8 @@ impl Hello {
     pub const TWIN: u64 = 1;
     /// In [`features`](Self::features): this connection is a circuit with limits, so it should carry no streams.
     pub const LIMITED_CIRCUIT: u64 = 1 << 1;
+    /// In [`features`](Self::features): the sender gives a ticket another value on each link, also in an open network.
+    pub const LINK_TICKETS: u64 = 1 << 2;
 }
 
 choice! {

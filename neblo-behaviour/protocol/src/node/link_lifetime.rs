@@ -46,6 +46,7 @@ impl<P: Peer> Node<P> {
         if self.subgroups.leads() {
             part!(self, step, over_paths | ctx | self.directory.repeat_table_key(ctx, peer));
         }
+        self.set_witness_reachable(step, peer, true);
         self.resume_catalogue(step, peer);
         self.resume_topics(step, peer);
         self.tell_of_open_service(step, |member| member == peer);
@@ -73,6 +74,9 @@ impl<P: Peer> Node<P> {
         }
         if self.subgroups.leads() {
             part!(self, step, over_paths | ctx | self.directory.on_peer_dead(ctx, peer));
+        }
+        if matches!(end, LinkEnd::Dead | LinkEnd::DialFailed(_)) {
+            self.set_witness_reachable(step, peer, false);
         }
         if is_held || end != LinkEnd::Closed {
             self.refresh_soon(step);

@@ -53,6 +53,7 @@ impl<P: Peer> Node<P> {
         let outputs = step.out.len();
         let path_subgroup = self.path_subgroup();
         self.paths.set_people(self.subgroups.people());
+        self.update_leader_keys(step);
         self.update_directory(step);
         self.update_catalogue(step);
         self.update_topics(step);
@@ -147,7 +148,7 @@ impl<P: Peer> Node<P> {
         Some(View {
             subgroup: membership.subgroup(),
             leader: leader.contact.clone(),
-            leader_key: leader.sealing,
+            leader_key: self.find_leader_key(membership.subgroup()),
             relays: membership.relays(self.me.peer).filter(|relay| self.admits(relay.peer)).cloned().collect(),
         })
     }

@@ -32,6 +32,8 @@
 //! | keeps the catalogue | `catalogue` |
 //! | spreads posts | `topics` |
 //! | rotates its key for sealed messages | `sealing_keys` |
+//! | compares its leader's key with other members | `leader_keys` |
+//! | tells its application when a row is gone | `withdrawals` |
 //! | measures its line | `line` |
 //! | learns which members it reaches directly | `connectivity` |
 //! | holds the connections that it needs | `connections` |
@@ -50,6 +52,7 @@ mod frame;
 mod input;
 mod inspection;
 mod known_peers;
+mod leader_keys;
 mod line;
 mod link_lifetime;
 mod log;
@@ -69,6 +72,7 @@ mod status;
 mod subscription;
 mod topics;
 mod upkeep;
+mod withdrawals;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -224,6 +228,9 @@ pub struct Node<P: Peer> {
     me: Contact<P>,
     keys: Box<dyn Keys<P>>,
     sealing: sealing_keys::SealingKeys,
+    /// The key of the leader of each of its subgroups.
+    leader_keys: BTreeMap<crate::address::OverlayAddr, leader_keys::LeaderKey<P>>,
+    awaited_withdrawals: withdrawals::AwaitedWithdrawals,
     /// All nodes of a network hide their users in the same way.
     mechanism: &'static dyn Anonymity<P>,
 
@@ -320,6 +327,8 @@ impl<P: Peer> Node<P> {
         Self {
             keys,
             sealing: sealing_keys::SealingKeys::new(secret),
+            leader_keys: BTreeMap::new(),
+            awaited_withdrawals: BTreeMap::new(),
             mechanism: if config.path_policy.is_paper() { &PaperPaths } else { &HardenedPaths },
 
             links: Links::new(config.probe_after),
@@ -467,6 +476,9 @@ impl<P: Peer> Node<P> {
                 self.count("handovers declined for lack of room");
             }
             Frame::Subgroup(message) => {
+                if let SubgroupMessage::Compare(root) = &message {
+                    self.record_shown_root(step, from, root);
+                }
                 part!(self, step, |ctx| self.subgroups.on_message(ctx, from, message));
             }
             frame @ (Frame::Path(_) | Frame::Directory(_) | Frame::Paper(_)) => {
@@ -547,6 +559,7 @@ impl<P: Peer> Node<P> {
             Timer::Paper(timer) => part!(self, step, |ctx| self.paper.on_timer(ctx, timer)),
             Timer::RunUpkeep(generation) => self.run_upkeep(step, generation),
             Timer::RefreshConnections => self.refresh_connections(step),
+            Timer::AskWitnesses => self.review_leader_keys(step),
             Timer::AnswerLeave => self.answer_leave(step),
             Timer::RetryInterval(interval) => self.retry_interval(step, interval),
             Timer::Connectivity(timer) => {

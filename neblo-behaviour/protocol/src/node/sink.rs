@@ -56,6 +56,8 @@ pub enum Timer<P> {
     OpenClient(ClientTimer),
     /// A timer of topics.
     Topics(TopicTimer<P>),
+    /// Ask further members for the leader's key.
+    AskWitnesses,
 }
 
 /// An event of a part that `Node` has not handled yet.

@@ -10,7 +10,7 @@ use super::{Down, Opened, PathCtx, PathEvent, PathMessage, Paths, Up, send_broke
 use crate::codec::from_bytes;
 use crate::context::{Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
-use crate::leader_rpc::{Delivery, Envelope, LeaderReply, LeaderRequest, OneShotEnvelope, OneShotRequest, PathEnd};
+use crate::leader_rpc::{Delivery, Envelope, LeaderReply, OneShotEnvelope, OneShotRequest, PathEnd};
 use crate::rate::{Limit, Rates};
 use crate::seal::{Keys, open_bytes};
 use crate::seen::Seen;
@@ -131,8 +131,8 @@ impl<P: Peer> Paths<P> {
     pub(super) fn on_request(&mut self, ctx: &mut PathCtx<'_, P>, leader_secret: &[u8; 32], end: PathEnd<P>, up: &Up) {
         match self.ends.open_request(ctx.now, ctx.keys, leader_secret, end, &up.sealed) {
             Some(Request::Usual(mut envelope)) => {
-                if let (LeaderRequest::Resolve(resolve), Some(ticket)) = (&mut envelope.request, up.ticket) {
-                    resolve.ticket = ticket;
+                if let Some((sealed, arrived)) = envelope.request.find_ticket().zip(up.ticket) {
+                    *sealed = arrived;
                 }
                 ctx.out.emit(PathEvent::RequestArrived { end, envelope });
             }
@@ -155,7 +155,7 @@ impl<P: Peer> Paths<P> {
             return;
         }
         let ticket = match message {
-            LeaderReply::Incoming(incoming) if self.people.is_circle() => Some(incoming.ticket),
+            LeaderReply::Incoming(incoming) => Some(incoming.ticket),
             _ => None,
         };
         if let Some(sealed) = seal(ctx.keys, ctx.rng, reply, message) {

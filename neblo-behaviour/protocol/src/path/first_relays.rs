@@ -422,7 +422,7 @@ mod tests {
 
     fn view(relays: &[u32]) -> View<u32> {
         let relays = relays.iter().map(|peer| dialable(*peer)).collect();
-        View { subgroup: OverlayAddr(1), leader: Contact::bare(0), leader_key: [0; 32], relays }
+        View { subgroup: OverlayAddr(1), leader: Contact::bare(0), leader_key: Some([0; 32]), relays }
     }
 
     fn at(seconds: u64) -> Time {

@@ -7,6 +7,7 @@ use rand::Rng;
 
 use super::own_paths::{BrokenBy, Role};
 use super::relay_table::{PathKey, RelayState};
+use super::tickets::rename_ticket;
 use super::{
     Broken, Down, PathCtx, PathEvent, PathMessage, Paths, Sealed, Up, send_broken_to_leader, send_broken_to_owner,
 };
@@ -27,7 +28,7 @@ impl<P: Peer> Paths<P> {
             self.on_request(ctx, leader_secret, end, &up);
         } else if let Some(link) = self.relay_table.towards_leader(ctx.now, from, up.id) {
             let path = self.relay_table.by_previous(from, up.id);
-            let up = Up { id: link.id, ticket: up.ticket.map(|ticket| self.rename_ticket(path, ticket)), ..up };
+            let up = Up { id: link.id, ticket: up.ticket.map(|ticket| rename_ticket(path, ticket)), ..up };
             ctx.out.send(&link.contact, PathMessage::Up(up));
             ctx.out.emit(PathEvent::Forwarded(link.contact.peer));
         } else {
@@ -50,7 +51,7 @@ impl<P: Peer> Paths<P> {
             }
         } else if let Some(link) = self.relay_table.towards_owner(ctx.now, from, down.id) {
             let path = self.relay_table.by_next_hop(from, down.id);
-            let down = Down { id: link.id, ticket: down.ticket.map(|ticket| self.rename_ticket(path, ticket)), ..down };
+            let down = Down { id: link.id, ticket: down.ticket.map(|ticket| rename_ticket(path, ticket)), ..down };
             ctx.out.send(&link.contact, PathMessage::Down(down));
             ctx.out.emit(PathEvent::Forwarded(link.contact.peer));
         } else if !self.delayed_breaks.has(from, down.id) {
@@ -108,7 +109,7 @@ impl<P: Peer> Paths<P> {
 
     /// Returns the key that seals requests over this path, if it is ready.
     pub fn leader_key(&self, purpose: Purpose) -> Option<[u8; 32]> {
-        self.own.get(purpose).filter(|path| path.is_ready()).map(|path| path.leader_key)
+        self.own.get(purpose).filter(|path| path.is_ready()).and_then(|path| path.leader_key)
     }
 
     /// Returns the subgroup and the leader at the end of this path, if it is ready.
@@ -119,8 +120,8 @@ impl<P: Peer> Paths<P> {
     /// Sends a request to the leader. Returns false if the path is not ready or the request is too long.
     pub fn send_up(&mut self, ctx: &mut PathCtx<'_, P>, purpose: Purpose, request: LeaderRequest) -> bool {
         let Some(path) = self.own.get(purpose) else { return false };
-        let Some(first) = path.ready_link() else { return false };
-        let up = seal_request(ctx, self.people.is_circle(), (first.id, path.public, path.leader_key), request);
+        let Some((first, leader_key)) = path.ready_link().zip(path.leader_key) else { return false };
+        let up = seal_request(ctx, (first.id, path.public, leader_key), request);
         let Some(up) = up else { return false };
         ctx.out.send(&first.contact, PathMessage::Up(up));
         ctx.out.emit(PathEvent::Forwarded(first.contact.peer));
@@ -131,14 +132,10 @@ impl<P: Peer> Paths<P> {
 /// Seals a request for a path with this id, reply key and leader's key. Returns `None` if it is too long.
 pub(super) fn seal_request<P: Peer>(
     ctx: &mut PathCtx<'_, P>,
-    is_circle: bool,
     (id, reply, leader_key): (u64, [u8; 32], [u8; 32]),
     mut request: LeaderRequest,
 ) -> Option<Up> {
-    let ticket = match &mut request {
-        LeaderRequest::Resolve(resolve) if is_circle => Some(std::mem::take(&mut resolve.ticket)),
-        _ => None,
-    };
+    let ticket = request.find_ticket().map(std::mem::take);
     Some(Up { id, sealed: seal(ctx.keys, ctx.rng, &leader_key, &Envelope { reply, request })?, ticket })
 }
 

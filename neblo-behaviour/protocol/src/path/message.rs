@@ -35,7 +35,7 @@ record! {
     pub struct Up {
         1 => id: u64,
         2 => sealed: Sealed,
-        /// In a circle: the ticket of the stream that the request asks for, on this link.
+        /// The ticket of the stream that the request asks for, on this link.
         3 => ticket: Option<[u8; 16]>,
     }
 }
@@ -45,7 +45,7 @@ record! {
     pub struct Down {
         1 => id: u64,
         2 => sealed: Sealed,
-        /// In a circle: the ticket of the stream that the reply announces, on this link.
+        /// The ticket of the stream that the reply announces, on this link.
         3 => ticket: Option<[u8; 16]>,
     }
 }

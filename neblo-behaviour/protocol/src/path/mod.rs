@@ -97,8 +97,8 @@ pub struct View<P> {
     pub subgroup: OverlayAddr,
     /// The leader, where the subgroup's paths end.
     pub leader: Contact<P>,
-    /// The leader's X25519 key for sealed requests.
-    pub leader_key: [u8; 32],
+    /// The leader's X25519 key for sealed requests, once other members have shown the same one.
+    pub leader_key: Option<[u8; 32]>,
     /// Members that may relay, without the leader and this peer.
     pub relays: Vec<Contact<P>>,
 }
@@ -478,7 +478,7 @@ impl<P: Peer> Paths<P> {
         self.backed_off.obstructed = members;
     }
 
-    fn is_obstructed(&self, member: P) -> bool {
+    pub(crate) fn is_obstructed(&self, member: P) -> bool {
         self.backed_off.obstructed.contains(&member)
     }
 

@@ -97,12 +97,14 @@ impl<P: Peer> Paths<P> {
         hidden_from: Option<P>,
     ) -> Result<(), Failure> {
         let view = self.own_view.clone().ok_or(Failure::NoPath)?;
+        // A handover for the leader is sealed to the same key.
+        let leader_key = view.leader_key.ok_or(Failure::NoPath)?;
         let first_relay = self.choose_first_relay(ctx, &view, false).ok_or(Failure::NoPath)?;
         if hidden_from.is_some_and(|member| member != self.me && self.people.is_same(member, first_relay.peer)) {
             return Err(Failure::ServerIsFirstRelay);
         }
         let envelope = OneShotEnvelope { request: OneShotRequest::Delivery(delivery) };
-        let request = seal(ctx.keys, ctx.rng, &view.leader_key, &envelope).ok_or(Failure::Invalid("too long"))?;
+        let request = seal(ctx.keys, ctx.rng, &leader_key, &envelope).ok_or(Failure::Invalid("too long"))?;
         let ((contact, left), id) = (self.choose_first_hop(ctx, &view, first_relay), ctx.rng.next_u64());
         let open = Open { id, subgroup: view.subgroup, resume: random_bytes(ctx.rng), left: Some(left) };
         ctx.out.send(&contact, PathMessage::Open(open));

@@ -92,8 +92,8 @@ impl<P: Peer> OpenPath<P> {
             self.close(ctx);
             self.next_setup = ctx.now;
         }
-        if let Some((link, view)) = self.link.as_mut().zip(view) {
-            link.leader_key = view.leader_key;
+        if let Some((link, key)) = self.link.as_mut().zip(view.and_then(|view| view.leader_key)) {
+            link.leader_key = key;
         }
     }
 
@@ -115,9 +115,9 @@ impl<P: Peer> Paths<P> {
     pub(crate) fn set_up_open_path(&mut self, ctx: &mut PathCtx<'_, P>) {
         let is_due = self.open.ready_link().is_none() && self.open.next_setup <= ctx.now;
         let Some(view) = self.own_view.clone().filter(|_| is_due) else { return };
+        let View { subgroup, ref leader, leader_key: Some(leader_key), .. } = *view else { return };
         self.open.close(ctx);
         let ((secret, public), id) = (ctx.keys.generate(ctx.rng), ctx.rng.next_u64());
-        let View { subgroup, ref leader, leader_key, .. } = *view;
         ctx.out.send(leader, PathMessage::Open(Open { id, subgroup, resume: random_bytes(ctx.rng), left: None }));
         let leader = leader.clone();
         self.open.link =
@@ -134,7 +134,7 @@ impl<P: Peer> Paths<P> {
     pub(crate) fn send_openly(&mut self, ctx: &mut PathCtx<'_, P>, request: LeaderRequest) -> bool {
         self.set_up_open_path(ctx);
         let Some(link) = self.open.ready_link() else { return false };
-        let up = seal_request(ctx, self.people.is_circle(), (link.id, link.public, link.leader_key), request);
+        let up = seal_request(ctx, (link.id, link.public, link.leader_key), request);
         up.map(|up| ctx.out.send(&link.leader, PathMessage::Up(up))).is_some()
     }
 

@@ -93,7 +93,10 @@ pub(super) struct OwnPath<P> {
     state: State<P>,
     pub(super) subgroup: OverlayAddr,
     pub(super) leader: P,
-    pub(super) leader_key: [u8; 32],
+    /// The last key of that leader that this peer could use. A ready path has one.
+    pub(super) leader_key: Option<[u8; 32]>,
+    /// Whether `Opened` has come, and the path waits only for that key.
+    awaits_key: bool,
     /// Number of possible relays at path setup. The owner replaces the path once there are twice as many.
     relays_at_setup: usize,
     /// The kind of path that the subgroup allowed at path setup.
@@ -326,6 +329,7 @@ impl<P: Peer> Paths<P> {
             subgroup: view.subgroup,
             leader: view.leader.peer,
             leader_key: view.leader_key,
+            awaits_key: false,
             relays_at_setup: view.relays.len(),
             shape: self.find_shape(&view),
             first_relay,
@@ -456,6 +460,7 @@ impl<P: Peer> Paths<P> {
         let Some(path) = self.own.get(purpose) else { return };
         match path.state {
             State::Ready { .. } => {}
+            State::Building { .. } if path.awaits_key => {}
             State::Waiting { failures } => self.build(ctx, purpose, failures),
             State::Delayed => self.build(ctx, purpose, 0),
             State::Building { ref first, failures } => {
@@ -474,10 +479,7 @@ impl<P: Peer> Paths<P> {
 
     /// Rebuilds paths to a former leader, now or at random times. Replaces outdated ones.
     pub fn check_own(&mut self, ctx: &mut PathCtx<'_, P>) {
-        // The leader may have rotated its key.
-        if let Some(view) = &self.own_view {
-            self.own.0.iter_mut().filter(|path| path.fits(view)).for_each(|path| path.leader_key = view.leader_key);
-        }
+        self.take_leader_key(ctx);
         for purpose in self.wanted.clone() {
             let fits = match (self.own.get(purpose), &self.own_view) {
                 (Some(path), Some(view)) => path.fits(view),
@@ -488,6 +490,28 @@ impl<P: Peer> Paths<P> {
             } else if self.own.get(purpose).is_some_and(|path| path.is_ready() && self.is_outdated(ctx.now, path)) {
                 self.replace_outdated(ctx, purpose);
             }
+        }
+    }
+
+    /// Lets an opened path wait if it has no key for its leader yet. Returns whether it waits.
+    pub(super) fn hold_for_key(&mut self, first: P, id: u64) -> bool {
+        let Some(path) = self.own.at_mut(first, id) else { return false };
+        path.awaits_key = path.leader_key.is_none();
+        path.awaits_key
+    }
+
+    /// Gives all paths the leader's present key, and completes those that have waited for one.
+    fn take_leader_key(&mut self, ctx: &mut PathCtx<'_, P>) {
+        let Some(view) = self.own_view.as_ref().filter(|view| view.leader_key.is_some()) else { return };
+        let mut opened = Vec::new();
+        for path in self.own.0.iter_mut().filter(|path| path.fits(view)) {
+            path.leader_key = view.leader_key;
+            if std::mem::take(&mut path.awaits_key) {
+                opened.extend(path.link().map(|first| (first.contact.peer, first.id)));
+            }
+        }
+        for (first, id) in opened {
+            self.on_opened(ctx, first, id);
         }
     }
 

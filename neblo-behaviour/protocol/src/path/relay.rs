@@ -118,7 +118,9 @@ impl<P: Peer> Paths<P> {
     }
 
     pub(super) fn on_opened(&mut self, ctx: &mut PathCtx<'_, P>, from: P, id: u64) {
-        if let Some(purpose) = self.own_at(from, id) {
+        if self.hold_for_key(from, id) {
+            // The path becomes ready with the key.
+        } else if let Some(purpose) = self.own_at(from, id) {
             self.on_own_opened(ctx, purpose);
         } else if self.use_next(ctx, from, id) {
             // The path is in use from now on.

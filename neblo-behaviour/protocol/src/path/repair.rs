@@ -80,7 +80,8 @@ impl<P: Peer> Paths<P> {
         let Some(view) = self.view(subgroup) else { return };
         let (_, reply) = ctx.keys.generate(ctx.rng);
         let envelope = Envelope { reply, request: LeaderRequest::Resume(Resume { value }) };
-        if let Some(sealed) = seal(ctx.keys, ctx.rng, &view.leader_key, &envelope) {
+        // Without a key, the owner's next renewal binds its rows to the path.
+        if let Some(sealed) = view.leader_key.and_then(|key| seal(ctx.keys, ctx.rng, &key, &envelope)) {
             ctx.out.send(&next, PathMessage::Up(Up { id, sealed, ticket: None }));
         }
         ctx.out.send(&Contact::bare(previous), PathMessage::Mended(Mended { id: previous_id }));

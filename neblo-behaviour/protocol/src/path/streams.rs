@@ -8,6 +8,7 @@ use derive_where::derive_where;
 use super::open::OpenPathEvent;
 use super::own_paths::OwnPath;
 use super::relay_table::PathKey;
+use super::tickets::rename_ticket;
 use super::{Bind, Expect, Expecting, PathCtx, PathEvent, PathMessage, PathTimer, Paths, send_broken_to_leader};
 use crate::context::{Contact, Peer, Time};
 use crate::interface::{OWN_STREAMS, Purpose, Refusal, StreamHeader, StreamLoad, Token};
@@ -397,7 +398,7 @@ impl<P: Peer> Paths<P> {
         self.streams.tickets.remove(&ticket);
         let Some(PathKey { previous, id }) = path else { return Ok(StreamRoute::HereOpenly(ticket)) };
         let path = self.relay_table.by_previous(previous, id).ok_or(Refusal::Unknown)?;
-        let ticket = self.rename_ticket(Some(path), ticket);
+        let ticket = rename_ticket(Some(path), ticket);
         if previous == self.me {
             return Ok(StreamRoute::Here(ticket));
         }
@@ -410,7 +411,7 @@ impl<P: Peer> Paths<P> {
     pub fn open_stream(&mut self, ctx: &mut PathCtx<'_, P>, token: Token, ticket: [u8; 16], early: bool) -> bool {
         // This peer may be its own relay.
         let first = self.first_link(Purpose::Downloading).filter(|(first, _)| *first == self.me);
-        let ticket = self.rename_ticket(first.and_then(|(me, id)| self.relay_table.by_previous(me, id)), ticket);
+        let ticket = rename_ticket(first.and_then(|(me, id)| self.relay_table.by_previous(me, id)), ticket);
         self.open_renamed_stream(ctx, token, ticket, early)
     }
 

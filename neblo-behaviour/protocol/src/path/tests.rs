@@ -27,7 +27,7 @@ fn view(subgroup: u32, leader: u32, relays: &[u32]) -> View<u32> {
     View {
         subgroup: OverlayAddr(u128::from(subgroup)),
         leader: Contact::bare(leader),
-        leader_key: [0; 32],
+        leader_key: Some([0; 32]),
         relays: relays.iter().map(|relay| Contact::bare(*relay)).collect(),
     }
 }
@@ -256,6 +256,11 @@ fn early_header(ticket: u8) -> StreamHeader {
     StreamHeader { link: Some(1), ticket: [ticket; 16], version: 1, download: None, early: true }
 }
 
+/// Returns the value that a ticket from this previous hop has on the link to the leader.
+fn rename(relay: &Paths<u32>, previous: u32, ticket: u8) -> [u8; 16] {
+    relay.rename_stream(previous, &early_header(ticket)).ticket
+}
+
 #[test]
 fn a_last_relay_holds_an_early_stream_until_the_leader_says_where_it_goes() {
     let header = StreamHeader { link: None, ticket: [4; 16], early: false, ..early_header(9) };
@@ -264,7 +269,7 @@ fn a_last_relay_holds_an_early_stream_until_the_leader_says_where_it_goes() {
         let (mut relay, id) = last_relay();
         let out = at(&mut relay, 0, |relay, ctx| relay.on_stream_request(ctx, 5, 7, &early_header(9)));
         assert!(out.events.is_empty());
-        let bind = Bind { id, ticket: [9; 16], next: Contact::bare(3), next_ticket: [4; 16], early };
+        let bind = Bind { id, ticket: rename(&relay, 7, 9), next: Contact::bare(3), next_ticket: [4; 16], early };
         let bind = PathMessage::Bind(bind);
         let out = at(&mut relay, 1, |relay, ctx| relay.on_message(ctx, &[0; 32], 0, bind));
         if early {
@@ -371,7 +376,7 @@ fn a_peer_with_a_public_ipv6_address_still_picks_relays_with_ipv4() {
     assert!(!relay.set_contact(&me), "it remembers IPv4");
 }
 
-/// Other relays of the path know the ticket.
+/// The leader names the ticket that the stream over the other path has.
 #[test]
 fn an_early_stream_over_another_path_is_not_forwarded() {
     let (mut relay, id) = last_relay();
@@ -381,10 +386,17 @@ fn an_early_stream_over_another_path_is_not_forwarded() {
         relay.on_message(ctx, &[0; 32], 8, PathMessage::Open(open));
         relay.on_stream_request(ctx, 5, 7, &early_header(9));
         relay.on_stream_request(ctx, 6, 8, &early_header(9));
-        let bind = Bind { id, ticket: [9; 16], next: Contact::bare(3), next_ticket: [4; 16], early: true };
-        relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+        for previous in [8, 7] {
+            let ticket = rename(relay, previous, 9);
+            let bind = Bind { id, ticket, next: Contact::bare(3), next_ticket: [4; 16], early: true };
+            relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+        }
     });
-    assert!(matches!(out.events[..], [.., PathEvent::ForwardStream { stream: 5, .. }]), "{:?}", out.events);
+    assert!(
+        matches!(out.events[..], [PathEvent::AwaitsAnswer(0), PathEvent::ForwardStream { stream: 5, .. }]),
+        "{:?}",
+        out.events
+    );
 }
 
 #[test]
@@ -395,8 +407,11 @@ fn a_ticket_works_only_on_the_path_for_which_the_leader_has_bound_it() {
     at(&mut relay, 0, |relay, ctx| {
         let open = Open { id: 1, subgroup: OverlayAddr(1), resume: [0; 16], left: Some(1) };
         relay.on_message(ctx, &[0; 32], 8, PathMessage::Open(open));
-        let bind = Bind { id, ticket: header.ticket, next: Contact::bare(3), next_ticket: [4; 16], early: false };
-        relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+        for previous in [8, 7] {
+            let ticket = rename(relay, previous, 9);
+            let bind = Bind { id, ticket, next: Contact::bare(3), next_ticket: [4; 16], early: false };
+            relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
+        }
     });
     for (previous, is_bound) in [(8_u32, false), (7, true)] {
         let out = at(&mut relay, 0, |relay, ctx| relay.on_stream_request(ctx, u64::from(previous), previous, &header));
@@ -410,7 +425,8 @@ fn a_stream_that_returns_to_its_neighbour_counts_twice() {
     let (mut relay, id) = last_relay();
     for stream in 0..6 {
         let header = early_header(stream as u8);
-        let bind = Bind { id, ticket: header.ticket, next: Contact::bare(7), next_ticket: [9; 16], early: true };
+        let ticket = rename(&relay, 7, stream as u8);
+        let bind = Bind { id, ticket, next: Contact::bare(7), next_ticket: [9; 16], early: true };
         let out = at(&mut relay, 0, |relay, ctx| {
             relay.on_message(ctx, &[0; 32], 0, PathMessage::Bind(bind));
             relay.on_stream_request(ctx, stream, 7, &header);

@@ -155,6 +155,15 @@ impl<P: Peer> Subgroups<P> {
     }
 
     pub(super) fn on_compare(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, root: ListRoot) {
+        if root.is_request()
+            && let Some(membership) = self.membership(root.subgroup)
+        {
+            // It checks the leader's key. A newcomer that this list still lacks asks again.
+            if membership.list.member(from).is_some() {
+                ctx.out.send(&Contact::bare(from), SubgroupMessage::Compare(membership.root.clone()));
+            }
+            return;
+        }
         let Some(home) = self.home() else { return };
         if home.subgroup() != root.subgroup {
             // The sender believes that this peer leads its subgroup or is a member.

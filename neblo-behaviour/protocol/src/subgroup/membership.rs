@@ -48,6 +48,10 @@ impl<P: Peer> Membership<P> {
         self.list.subgroup
     }
 
+    pub(crate) fn root(&self) -> &ListRoot {
+        &self.root
+    }
+
     /// Returns the leader's statement.
     pub fn leader(&self) -> Option<&Shared<Statement<P>>> {
         self.list.leader()

@@ -211,6 +211,15 @@ record! {
 }
 
 impl ListRoot {
+    /// Creates the root with which a member asks another one for its root. It is older than that of any list.
+    pub(crate) fn request(subgroup: OverlayAddr) -> Self {
+        Self { subgroup, term: 0, version: 0, members: [0; 32], signature: Blob::default() }
+    }
+
+    pub(crate) fn is_request(&self) -> bool {
+        *self == Self::request(self.subgroup)
+    }
+
     /// Returns whether this leader signed it.
     pub fn is_valid<P: Peer>(&self, keys: &dyn Keys<P>, leader: &Statement<P>) -> bool {
         self.is_signed_by(keys, &leader.contact.peer, &leader.identity)

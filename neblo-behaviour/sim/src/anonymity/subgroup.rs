@@ -294,7 +294,7 @@ impl Subgroup {
         let relays = || list.iter().filter(|other| other.peer != peer && other.peer != LEADER).cloned().collect();
         self.act(peer, |member, mut ctx| match member {
             Member::Hardened(paths) => {
-                let leader_key = ctx.keys.public(&SECRET);
+                let leader_key = Some(ctx.keys.public(&SECRET));
                 let view = View { subgroup: SUBGROUP, leader: leader.clone(), leader_key, relays: relays() };
                 let leads = (peer == LEADER).then_some(SUBGROUP);
                 paths.set_views(&mut ctx.lend(), vec![view], (peer != LEADER).then_some(SUBGROUP), leads);

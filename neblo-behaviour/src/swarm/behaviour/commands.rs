@@ -61,6 +61,10 @@ impl Behaviour {
             self.set_left(false);
             self.start_choosing_mode();
         }
+        if matches!(command, Command::AwaitWithdrawals { .. }) {
+            // An offer may have been dropped since the notes were read.
+            self.inputs.extend(self.shared.offers.lock().take_queued_commands().into_iter().map(Input::Command));
+        }
         if let Command::Leave { token } = command {
             self.leave_token = Some(token);
         }

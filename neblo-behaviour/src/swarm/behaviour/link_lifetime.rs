@@ -72,7 +72,8 @@ impl Behaviour {
             self.watchers.is_stale = true;
             return self.on_foreign(peer, connection);
         }
-        let Some(number) = hello.link else {
+        let lacks_link_tickets = self.needs_link_tickets && hello.features & Hello::LINK_TICKETS == 0;
+        let Some(number) = hello.link.filter(|_| !lacks_link_tickets) else {
             carrier.order(Job::CloseReader(reader));
             return self.refuse_outdated(peer, connection);
         };
@@ -99,11 +100,13 @@ impl Behaviour {
         }
     }
 
-    /// Refuses a peer whose `Hello` has no number for its link. Every release before 0.2.6 sends such a one, and no later one does.
+    /// Refuses a peer whose release is too old for this network.
+    ///
+    /// A release before 0.2.6 sends no number for its link. In an open network, 0.2.6 keeps one ticket on all links of a path.
     ///
     /// The peer then counts as one that does not speak NEBLO. So no other code meets these releases.
     fn refuse_outdated(&mut self, peer: PeerId, connection: ConnectionId) {
-        tracing::debug!(%peer, "a peer runs a release before 0.2.6");
+        tracing::debug!(%peer, "a peer runs a release that is too old");
         let Some(state) = self.peers.get_mut(&peer) else { return };
         state.is_outdated = true;
         if state.is_requested || self.node.has_pass(peer) {

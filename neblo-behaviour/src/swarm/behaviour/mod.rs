@@ -131,6 +131,8 @@ pub struct Behaviour {
     names: ProtocolNames,
     /// Template for the first frame on each lane.
     greeting: Hello,
+    /// Whether a peer's `Hello` must say that it renames tickets.
+    needs_link_tickets: bool,
     link_numbers: LinkNumbers,
     /// Whether the swarm's owner lets NEBLO close connections.
     pub(super) closes_connections: bool,
@@ -217,10 +219,13 @@ impl Behaviour {
         let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
         let greeting = Hello {
             versions: Hello::VERSION_1,
+            features: Hello::LINK_TICKETS,
             incarnation: rng.next_u64(),
             max_frame: MAX_FRAME as u32,
             ..Hello::default()
         };
+        // Circles have always renamed tickets, and the paper's paths have none.
+        let needs_link_tickets = config.circle.is_none() && config.subgroups && !config.path_policy.is_paper();
         let link_numbers = LinkNumbers::new(rng.next_u64());
         let directory = Arc::<DirectoryQueue>::default();
         let incoming = Arc::<IncomingQueues>::default();
@@ -255,6 +260,7 @@ impl Behaviour {
             watchers: watchers::Watchers::default(),
             names: ProtocolNames::new(&network),
             greeting,
+            needs_link_tickets,
             link_numbers,
             closes_connections: swarm.closes_connections,
             guest,

@@ -155,7 +155,7 @@ pub(in crate::swarm) struct PeerState {
     /// All connections except those we are closing, ordered by age.
     pub(super) connections: BTreeMap<ConnectionId, Connection>,
     pub(super) kind: PeerKind,
-    /// Whether the peer is refused because its Hello shows a release before 0.2.6.
+    /// Whether the peer is refused because its Hello shows a release that is too old.
     pub(super) is_outdated: bool,
     /// How often the peer has closed our lane without ever saying Hello.
     pub(super) unanswered_hellos: u8,

@@ -9,7 +9,7 @@ use futures::Stream;
 
 use super::Handle;
 use crate::protocol::catalogue_rpc::SavedCatalogue;
-use crate::protocol::interface::{CatalogueState, Hit, ShelfRow};
+use crate::protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
 use crate::swarm::catalogue::CatalogueEvent;
 use crate::swarm::shared::Shared;
 
@@ -41,9 +41,11 @@ pub(super) type RowFilter = Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>;
 impl Handle {
     /// Returns a live list of all publications in the network. It begins with those that the node has already.
     ///
-    /// The node keeps the catalogue from the first call on, and [`open`](Self::open) then finds services in it. It holds about 100,000
+    /// The node keeps the catalogue from the first call on, or from its first [search](Self::search). It holds about 100,000
     /// publications, in 40 MB of payloads at most. If some are missing, its state is [`Partial`](CatalogueState::Partial).
     /// With the paper's paths, it stays empty and partial.
+    ///
+    /// The leader sees when a member begins to keep it. Call this at your program's start, and that time says nothing about a search.
     pub fn catalogue(&self) -> Catalogue {
         self.resume_catalogue(&[])
     }
@@ -53,20 +55,40 @@ impl Handle {
     /// It ignores damaged bytes, and all bytes once it keeps a catalogue.
     pub fn resume_catalogue(&self, saved: &[u8]) -> Catalogue {
         let id = self.shared.next_number();
-        let mut copy = self.shared.catalogue.lock();
-        copy.add_listener(id);
-        let is_first = !std::mem::replace(&mut copy.is_followed, true);
-        drop(copy);
+        self.shared.catalogue.lock().add_listener(id);
+        self.start_catalogue(saved);
+        Catalogue { shared: self.shared.clone(), id }
+    }
+
+    /// Lets the node keep the catalogue, unless it does already.
+    pub(super) fn start_catalogue(&self, saved: &[u8]) {
+        let is_first = !std::mem::replace(&mut self.shared.catalogue.lock().is_followed, true);
         if is_first {
             let saved = SavedCatalogue::from_bytes(saved).map(SavedCatalogue::into_shelves).unwrap_or_default();
             self.shared.note(|notes| notes.follow_catalogue = Some(saved));
         }
-        Catalogue { shared: self.shared.clone(), id }
+    }
+
+    /// Waits until the catalogue's first load has ended.
+    pub(super) async fn wait_for_first_load(&self) -> Result<(), Failure> {
+        let changes = self.shared.catalogue.lock().changes.clone();
+        let loading = async {
+            loop {
+                let changed = changes.notified();
+                if let Some(loaded) = self.shared.catalogue.lock().find_first_load() {
+                    return loaded;
+                }
+                changed.await;
+            }
+        };
+        match self.clock().timeout(self.deadline, loading).await {
+            Ok(loaded) => loaded,
+            // Nobody sees a search at home, so any number of members is enough.
+            Err(_) => Err(self.explain_timeout(true).await),
+        }
     }
 
     /// Finds rows in the catalogue. Without any, it waits a moment, or up to `window` while the catalogue loads or catches up.
-    ///
-    /// A node that keeps no catalogue finds nothing at once.
     pub(super) async fn search_catalogue(&self, filter: &RowFilter, window: Duration) -> (Vec<Hit>, CatalogueState) {
         let began = self.clock().now();
         let mut searched = None;

@@ -10,10 +10,10 @@ use futures::{FutureExt, StreamExt};
 use libp2p_identity::PeerId;
 
 use super::catalogue::RowFilter;
-use super::lookup::HomeSearch;
+use super::lookup::{Goal, HomeSearch, Otherwise};
 use super::{Handle, Lookup, Race};
 use crate::address::OverlayAddr;
-use crate::protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn};
+use crate::protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn, key_query};
 use crate::swarm::event::LookupEvent;
 use crate::swarm::stream::AnonymousStream;
 
@@ -30,10 +30,13 @@ type Opened = Result<(AnonymousStream, bool), Failure>;
 type FindServer = Arc<dyn Fn(&Hit) -> Option<PeerId> + Send + Sync>;
 
 impl Handle {
-    /// Returns a [`Finder`] for the publishers of something. Each leader returns at most `limit` hits for `query`. A leader may send any
-    /// hit, so `fits` selects the right ones.
+    /// Returns a [`Finder`] for the publishers of something. `fits` selects the right hits, because anybody can announce anything.
+    ///
+    /// It starts the [catalogue](Self::catalogue), and takes the rows whose payload contains `query`. [`Finder::with_catalogue`] sets
+    /// another rule. Leaders get the query only if the catalogue is partial and [you allow that](Self::with_asking_leaders). Each then
+    /// returns at most `limit` hits.
     pub fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
-        let (queries, fits, excluded) = (vec![(query, None)], Box::new(fits), BTreeSet::new());
+        let (queries, fits, excluded) = (vec![Query::new(query)], Box::new(fits), BTreeSet::new());
         let (find_server, round) = (Arc::new(|_: &Hit| None), Round::default());
         let search = Search { handle: self.clone(), queries, limit, fits, find_server, excluded, round };
         Finder { search, race: Race::with_clock(self.clock().clone()), again: None, last: None, ahead: None, misses: 0 }
@@ -98,19 +101,24 @@ impl fmt::Debug for Finder {
 }
 
 impl Finder {
-    /// Adds a query for the case that the earlier ones find nothing.
-    pub(super) fn or_query(mut self, query: Vec<u8>) -> Self {
-        self.search.queries.push((query, None));
+    /// Searches for the owner of a key first. Leaders may read that query, because it has no word.
+    ///
+    /// The finder's own query then only finds a row whose leader has no proof of its key.
+    pub(super) fn with_key(mut self, key: [u8; 32]) -> Self {
+        for query in &mut self.search.queries {
+            query.rows = Arc::new(move |row| row.key == key);
+            query.otherwise = Otherwise::End;
+        }
+        let rows = Arc::new(move |row: &ShelfRow| row.key == key && row.is_owned);
+        self.search.queries.insert(0, Query { bytes: key_query(&key), rows, otherwise: Otherwise::Ask });
         self
     }
 
-    /// Looks in the [catalogue](Handle::catalogue) first, for the rows that `matches` selects. No leader then learns the query.
-    ///
-    /// The finder still asks leaders if the node keeps no catalogue, or if a partial one has no publisher that answers.
+    /// Takes those rows of the [catalogue](Handle::catalogue) that `matches` selects. It should select what a leader's index would.
     #[must_use]
     pub fn with_catalogue(mut self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Self {
-        if let Some((_, rows)) = self.search.queries.last_mut() {
-            *rows = Some(Arc::new(matches));
+        if let Some(query) = self.search.queries.last_mut() {
+            query.rows = Arc::new(matches);
         }
         self
     }
@@ -136,13 +144,14 @@ impl Finder {
         self.search.handle.allow_weak = allow;
     }
 
-    /// Asks all leaders again, and waits for the first hit that fits. The leaders have `window` to answer.
+    /// Searches again, and waits for the first hit that fits. The catalogue has `window` to load, and so have leaders to answer.
     ///
     /// Without a hit, the publisher of the last stream comes next. Its path may be under repair, and its leader then holds the request.
     ///
     /// # Errors
     ///
-    /// The failure of [`Handle::lookup`].
+    /// - [`PartialCatalogue`](Failure::PartialCatalogue): the catalogue is partial and has no hit, and the finder may not ask leaders.
+    /// - The failure of [`Handle::lookup`].
     pub async fn look_up(&mut self, window: Duration) -> Result<(), Failure> {
         let Round { tried, was_in_vain, .. } = &self.search.round;
         self.search.round = Round { window, was_in_vain: *was_in_vain || !tried.is_empty(), ..Round::default() };
@@ -234,11 +243,34 @@ fn open(handle: &Handle, find_server: &FindServer, hit: Hit, early: &[u8]) -> Bo
     async move { handle.open_session(&hit, server, handle.allow_weak, early).await }.boxed()
 }
 
-/// Asks leaders for hits, and hands them out in a fair order.
+/// A query for leaders, with the rows of the catalogue that answer it.
+#[derive(Clone)]
+struct Query {
+    bytes: Vec<u8>,
+    rows: RowFilter,
+    otherwise: Otherwise,
+}
+
+impl Query {
+    fn new(bytes: Vec<u8>) -> Self {
+        let wanted = bytes.clone();
+        Self { bytes, rows: Arc::new(move |row| answers(row, &wanted)), otherwise: Otherwise::Fail }
+    }
+}
+
+/// Returns whether a row contains a query, or has the key that it asks for.
+fn answers(row: &ShelfRow, query: &[u8]) -> bool {
+    if query.ends_with(&row.key) && query == key_query(&row.key) {
+        return row.is_owned;
+    }
+    query.is_empty() || row.payload.windows(query.len()).any(|part| part == query)
+}
+
+/// Searches for hits, and hands them out in a fair order.
 struct Search {
     handle: Handle,
-    /// Each query, with the rows of the catalogue that answer it.
-    queries: Vec<(Vec<u8>, Option<RowFilter>)>,
+    /// A later one is for the case that the earlier ones find nothing.
+    queries: Vec<Query>,
     limit: u16,
     fits: Box<dyn Fn(&Hit) -> bool + Send>,
     find_server: FindServer,
@@ -266,9 +298,10 @@ impl Search {
     fn ask_next_query(&mut self) {
         let Self { handle, round, .. } = self;
         let query = self.queries.get(round.sent).cloned();
-        round.lookup = query.map(|(query, rows)| {
-            let home = rows.map(|filter| HomeSearch { filter, is_enough: !round.was_in_vain });
-            handle.start_lookup(query, self.limit, round.window, handle.allow_weak, home)
+        round.lookup = query.map(|Query { bytes, rows, otherwise }| {
+            let goal = if round.was_in_vain { Goal::MoreHits } else { Goal::AnyHit };
+            let home = HomeSearch { filter: rows, goal, otherwise };
+            handle.start_lookup(bytes, self.limit, round.window, handle.allow_weak, Some(home))
         });
         round.sent += 1;
     }
@@ -289,7 +322,10 @@ impl Search {
                 Ok(true)
             }
             Some(LookupEvent::Ended { answered, asked }) => {
-                (found.answered, found.asked) = (answered, asked);
+                // A query that nobody has got changes nothing.
+                if asked > 0 {
+                    (found.answered, found.asked) = (answered, asked);
+                }
                 if found.hits.is_empty() && tried.is_empty() {
                     self.ask_next_query();
                 }

@@ -24,8 +24,30 @@ const MAX_EVENTS: usize = 64;
 /// A search in the catalogue, before any leader is asked.
 pub(super) struct HomeSearch {
     pub(super) filter: RowFilter,
-    /// Whether one hit is enough, even if the catalogue is partial.
-    pub(super) is_enough: bool,
+    pub(super) goal: Goal,
+    pub(super) otherwise: Otherwise,
+}
+
+/// What a search needs of the catalogue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// One hit is enough, even if the catalogue is partial.
+    AnyHit,
+    /// The hits that it has now, and those of the leaders if it is partial.
+    MoreHits,
+    /// The same, after its first load.
+    AllHits,
+}
+
+/// What a search does if the catalogue is partial, unless its caller allows asking leaders.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Otherwise {
+    /// It starts the catalogue, and fails if that is partial.
+    Fail,
+    /// It asks all the same, because its query is a key. It starts no catalogue.
+    Ask,
+    /// It ends without hits, because a search by key has come before it. It starts no catalogue.
+    End,
 }
 
 /// # Advanced: asking the leaders
@@ -39,11 +61,22 @@ impl Handle {
         self.start_lookup(query, limit, window, allow_weak, None)
     }
 
+    /// Returns a handle whose searches send their query to all leaders if the catalogue is [partial](CatalogueState::Partial).
+    ///
+    /// The leaders then read the query, but do not learn who asks. It holds for [`search`](Self::search), [`find`](Self::find),
+    /// [`dial_name`](Self::dial_name), and [`open`](Self::open) with a name. The paper's paths have no catalogue, so there all of them ask.
+    #[must_use]
+    pub fn with_asking_leaders(mut self, allow: bool) -> Self {
+        self.asks_leaders = allow;
+        self
+    }
+
     /// Finds publications in the [catalogue](Self::catalogue), and returns them like [`lookup`](Self::lookup). `matches` gets each
     /// row, so it should be quick.
     ///
-    /// Leaders get the query only if the catalogue is [partial](CatalogueState::Partial), or if the node keeps none. They may send hits
-    /// that do not match.
+    /// The first search starts the catalogue, and waits for it until the handle's deadline. If the catalogue is
+    /// [partial](CatalogueState::Partial), its hits are followed by [`PartialCatalogue`](Failure::PartialCatalogue). Leaders get the query
+    /// only [if you allow that](Self::with_asking_leaders). They may send hits that do not match.
     pub fn search(
         &self,
         query: Vec<u8>,
@@ -51,7 +84,7 @@ impl Handle {
         window: Duration,
         matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
     ) -> Lookup {
-        let home = HomeSearch { filter: Arc::new(matches), is_enough: false };
+        let home = HomeSearch { filter: Arc::new(matches), goal: Goal::AllHits, otherwise: Otherwise::Fail };
         self.start_lookup(query, limit, window, self.allow_weak, Some(home))
     }
 
@@ -70,24 +103,54 @@ impl Handle {
         let command = Command::Lookup { token, query, limit, window, allow_weak };
         let this = self.clone();
         let sending = async move {
-            if let Some(HomeSearch { filter, is_enough }) = home {
-                let (hits, state) = this.search_catalogue(&filter, window).await;
-                let is_over = state != CatalogueState::Partial || is_enough && !hits.is_empty();
-                // The catalogue counts as one leader. The channel is empty, so both events fit.
-                let (answered, asked) = (u32::from(state == CatalogueState::Whole), 1);
-                if !hits.is_empty() {
-                    let _ = sender.try_send(LookupEvent::Hits { hits, answered, asked });
-                }
-                if is_over {
-                    let _ = sender.try_send(LookupEvent::Ended { answered, asked });
-                    return Ok(());
-                }
+            if let Some(home) = home
+                && let Some(last) = this.search_at_home(home, window, &mut sender).await?
+            {
+                // The channel has had one event at most, so this one fits.
+                let _ = sender.try_send(last);
+                return Ok(());
             }
             count(&this.shared.counters.lookups);
             this.submit(Request::Run { token, command, pending: Pending::Lookup(sender) }).await
         };
         let sent = Some(sending.boxed());
         Lookup { sent, events, guard, within, time_limit: None, ended: false }
+    }
+
+    /// Sends the hits in the catalogue. Returns the last event of the search, or `None` if it goes on at the leaders.
+    async fn search_at_home(
+        &self,
+        HomeSearch { filter, goal, otherwise }: HomeSearch,
+        window: Duration,
+        events: &mut mpsc::Sender<LookupEvent>,
+    ) -> Result<Option<LookupEvent>, Failure> {
+        if !self.shared.has_catalogue {
+            return Ok(None);
+        }
+        if otherwise == Otherwise::Fail {
+            self.start_catalogue(&[]);
+        }
+        if goal == Goal::AllHits {
+            self.wait_for_first_load().await?;
+        }
+        let is_followed = self.shared.catalogue.lock().is_followed;
+        let (hits, state) = match is_followed {
+            true => self.search_catalogue(&filter, window).await,
+            false => (Vec::new(), CatalogueState::Partial),
+        };
+        let is_over = state != CatalogueState::Partial || goal == Goal::AnyHit && !hits.is_empty();
+        // The catalogue counts as one leader.
+        let (answered, asked) = (u32::from(state == CatalogueState::Whole), 1);
+        if !hits.is_empty() {
+            let _ = events.try_send(LookupEvent::Hits { hits, answered, asked });
+        }
+        Ok(match otherwise {
+            _ if is_over => Some(LookupEvent::Ended { answered, asked }),
+            _ if self.asks_leaders => None,
+            Otherwise::Ask => None,
+            Otherwise::Fail => Some(LookupEvent::Failed(Failure::PartialCatalogue)),
+            Otherwise::End => Some(LookupEvent::Ended { answered: 0, asked: 0 }),
+        })
     }
 }
 

@@ -86,21 +86,33 @@ impl Handle {
 
     /// Ends a program: closes all [connections](crate::net), waits while their bytes move, and then [leaves](Self::leave) the network.
     ///
-    /// `Ok` means that all bytes that the program has written have arrived. Streams that are still open break.
+    /// `Ok` means that all bytes that the program has written have arrived, and that the rows of all withdrawn publications are gone. That
+    /// includes dropped [offers](super::Offer). Streams that are still open break.
     ///
     /// # Errors
     ///
     /// - [`ConnectionAborted`](io::ErrorKind::ConnectionAborted): bytes may be lost. That includes connections that have ended earlier,
     ///   unless their [`close`](crate::net::Connection::close) has told you. The node has left all the same.
+    /// - [`StillListed`](Failure::StillListed): no leader has confirmed a withdrawal before the deadline. The node has left all the same.
     /// - All failures of [`leave`](Self::leave).
     pub async fn shutdown(&self) -> io::Result<()> {
-        let delivered = self.drain_connections().await;
-        delivered.and(self.leave().await.map_err(io::Error::from))
+        let finished = self.finish_work().await;
+        finished.and(self.leave().await.map_err(io::Error::from))
     }
 
     /// Does the first half of [`shutdown`](Self::shutdown). A host leaves in its own way.
     #[doc(hidden)]
-    pub async fn drain_connections(&self) -> io::Result<()> {
+    pub async fn finish_work(&self) -> io::Result<()> {
+        let delivered = self.drain_connections().await;
+        let withdrawn = self.wait_until_unlisted(|token| Command::AwaitWithdrawals { token }).await;
+        match withdrawn {
+            // A host may be shut down twice.
+            Err(Failure::Closed) => delivered,
+            _ => delivered.and(withdrawn.map_err(io::Error::from)),
+        }
+    }
+
+    async fn drain_connections(&self) -> io::Result<()> {
         let connections = &self.shared.connections;
         let _closing = connections.close_all(CloseOrder::Close);
         while self.clock().timeout(self.polled_within, connections.wait_until_empty()).await.is_err() {

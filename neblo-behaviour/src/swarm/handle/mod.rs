@@ -146,6 +146,8 @@ pub struct Handle {
     pub(crate) service_seed: [u8; 32],
     /// Whether services accept fewer than four subgroup members.
     pub(crate) allow_weak: bool,
+    /// Whether a search may send its query to the leaders if the catalogue is partial.
+    asks_leaders: bool,
     /// Whether publications and streams do without hiding this node.
     is_open: bool,
     /// Time limit of calls that wait for the network.
@@ -183,6 +185,7 @@ impl Handle {
             peer_id,
             service_seed,
             allow_weak: false,
+            asks_leaders: false,
             is_open: false,
             deadline: DEFAULT_DEADLINE,
             resume_timeout: None,

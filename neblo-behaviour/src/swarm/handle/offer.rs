@@ -41,7 +41,9 @@ impl Handle {
     pub(crate) async fn wait_until_offered(&self, id: PublicationId) -> Result<(), Failure> {
         poll_fn(|cx| match self.shared.offers.lock().find(id) {
             None => Poll::Ready(Err(Failure::Closed)),
-            Some(wanted_offer) if wanted_offer.state == OfferState::Held => Poll::Ready(Ok(())),
+            Some(wanted_offer) if wanted_offer.find_state(self.read_network_time()) == OfferState::Held => {
+                Poll::Ready(Ok(()))
+            }
             Some(wanted_offer) => {
                 wanted_offer.register(cx.waker());
                 Poll::Pending
@@ -51,7 +53,8 @@ impl Handle {
     }
 }
 
-/// A publication that stays announced. [`Handle::offer`] returns it. Dropping it withdraws the publication.
+/// A publication that stays announced. [`Handle::offer`] returns it. Dropping it withdraws the publication, and
+/// [`Handle::shutdown`] waits until its row is gone.
 #[must_use = "dropping an offer withdraws it"]
 pub struct Offer {
     id: PublicationId,
@@ -71,14 +74,15 @@ impl Offer {
     }
 
     /// Returns whether a leader has the publication, or why not. If none has stored it by the handle's deadline, the reason is
-    /// [`NoPath`](Failure::NoPath).
+    /// [`NoPath`](Failure::NoPath). After the publication's last day, it is [`Invalid`](Failure::Invalid).
     pub fn state(&self) -> OfferState {
-        match self.handle.shared.offers.lock().find(self.id) {
-            Some(wanted_offer) if wanted_offer.is_late(self.handle.clock().now(), self.handle.deadline) => {
+        let mut offers = self.handle.shared.offers.lock();
+        let Some(wanted_offer) = offers.find(self.id) else { return OfferState::Failed(Failure::Closed) };
+        match wanted_offer.find_state(self.handle.read_network_time()) {
+            OfferState::Announcing if wanted_offer.is_late(self.handle.clock().now(), self.handle.deadline) => {
                 OfferState::Failed(Failure::NoPath)
             }
-            Some(wanted_offer) => wanted_offer.state.clone(),
-            None => OfferState::Failed(Failure::Closed),
+            state => state,
         }
     }
 
@@ -96,10 +100,10 @@ impl Offer {
         let held = poll_fn(|cx| {
             let mut offers = self.handle.shared.offers.lock();
             let Some(wanted_offer) = offers.find(self.id) else { return Poll::Ready(Err(Failure::Closed)) };
-            match &wanted_offer.state {
+            match wanted_offer.find_state(self.handle.read_network_time()) {
                 OfferState::Held => return Poll::Ready(Ok(())),
                 OfferState::Failed(Failure::TooWeak { .. }) if self.handle.clock().elapsed(began) < patience => {}
-                OfferState::Failed(failure) => return Poll::Ready(Err(failure.clone())),
+                OfferState::Failed(failure) => return Poll::Ready(Err(failure)),
                 OfferState::Announcing => {}
             }
             wanted_offer.register(cx.waker());

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::publications::CONNECT_TIMEOUT;
 use super::service_link::{Target, check_name};
 use super::{Finder, Handle, RETRY_AFTER};
-use crate::protocol::interface::{Failure, Hit, Refusal, key_query};
+use crate::protocol::interface::{Failure, Hit, Refusal};
 use crate::swarm::stream::AnonymousStream;
 
 /// Time limit for the leaders' answers.
@@ -28,19 +28,23 @@ impl Handle {
     /// Opens an encrypted stream to a service. `service` is its name or its [link](super::Service::link).
     ///
     /// Anybody may answer for a name, but only one service for a link. The call waits until this node is [`ready`](Self::ready), and
-    /// retries when a path breaks.
+    /// retries when a path breaks. It finds a name in the [catalogue](Self::catalogue), which it starts. For a link, leaders may get the key.
     ///
     /// # Errors
     ///
     /// - [`NotFound`](Failure::NotFound): nobody serves this, or that node is off. A ready node says so within 30 s.
     /// - [`Invalid`](Failure::Invalid): the link is damaged.
+    /// - [`PartialCatalogue`](Failure::PartialCatalogue): only leaders could know the name, and you have not
+    ///   [allowed](Self::with_asking_leaders) to ask them.
     /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](Refusal::Full): the service or a relay has no room.
     /// - All failures of [`ready`](Self::ready) and [`connect`](Self::connect), if no attempt succeeds before the deadline.
     pub async fn open(&self, service: &str) -> Result<AnonymousStream, Failure> {
         self.open_target(&Target::parse(service)?, &[]).await.map(|(stream, _, _)| stream)
     }
 
-    /// Opens an encrypted stream to the publication with this key. Leaders find it by `query`.
+    /// Opens an encrypted stream to the publication with this key.
+    ///
+    /// `query` finds it if its leader has no proof of the key. Leaders get that only [if you allow it](Self::with_asking_leaders).
     ///
     /// It suits programs that [`announce`](Self::announce) publications themselves.
     ///
@@ -81,6 +85,10 @@ impl Handle {
     async fn open_target(&self, target: &Target, early: &[u8]) -> Result<(AnonymousStream, bool, Hit), Failure> {
         let (clock, last) = (self.clock(), Mutex::new(None));
         let began = clock.now();
+        if target.key.is_none() {
+            // It loads while the node gets ready.
+            self.start_catalogue(&[]);
+        }
         self.ready().await?;
         let mut opening = pin!(self.keep_opening(target, early, &last));
         // A service that was the leader has also kept this node waiting.
@@ -115,7 +123,7 @@ impl Handle {
                     // then does `open` wait for the other leaders.
                     Ok(()) if target.key.is_none() || last.lock().is_some() => finder.collect().await,
                     Ok(()) => {}
-                    Err(Failure::Closed) => return Err(Failure::Closed),
+                    Err(failure @ (Failure::Closed | Failure::PartialCatalogue)) => return Err(failure),
                     // A path may still be in setup.
                     Err(failure) => *last.lock() = Some(failure),
                 }
@@ -156,12 +164,7 @@ impl Handle {
         let fits = move |hit: &Hit| wanted.matches(hit);
         let query = target.query.clone();
         match target.key {
-            Some(key) => {
-                let owned = self.find(key_query(&key), LIMIT_FOR_A_LINK, fits);
-                let owned = owned.with_catalogue(move |row| row.key == key && row.is_owned);
-                // A search by key misses a row whose leader has no proof of its key.
-                owned.or_query(query).with_catalogue(move |row| row.key == key)
-            }
+            Some(key) => self.find(query, LIMIT_FOR_A_LINK, fits).with_key(key),
             None => self.find(query.clone(), LIMIT, fits).with_catalogue(move |row| row.payload == query),
         }
     }

@@ -1,13 +1,15 @@
 //! Announces, finds and indexes publications, for programs with a search of their own.
 
 use std::io::ErrorKind;
+use std::pin::pin;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::channel::oneshot;
 use libp2p_identity::PeerId;
 
 use super::{Directory, Handle, Incoming, Pending, Request};
-use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal};
+use crate::protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal, Token};
 use crate::swarm::stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA};
 
 /// Time limit for a stream, from the command to the end of the handshake.
@@ -37,7 +39,7 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// # }
 /// ```
 ///
-/// A requester searches, and opens a stream to a hit:
+/// A requester searches its own catalogue, and opens a stream to a hit:
 ///
 /// ```no_run
 /// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -46,7 +48,7 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// use futures::{AsyncReadExt, StreamExt};
 /// use neblo_behaviour::swarm::LookupEvent;
 ///
-/// let mut lookup = neblo.lookup(b"holiday".to_vec(), 20, Duration::from_secs(5), false);
+/// let mut lookup = neblo.search(b"holiday".to_vec(), 20, Duration::from_secs(5), |row| row.payload.starts_with(b"holiday"));
 /// while let Some(event) = lookup.next().await {
 ///     let LookupEvent::Hits { hits, .. } = event else { continue };
 ///     for hit in hits {
@@ -58,7 +60,8 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// # }
 /// ```
 ///
-/// Each leader's program decides which payloads match the query. Any node may become a leader, so all nodes keep an index:
+/// If a requester [asks leaders](Self::with_asking_leaders), each leader's program decides which payloads match the query. Any node may become
+/// a leader, so all nodes keep an index:
 ///
 /// ```no_run
 /// # async fn example(neblo: neblo_behaviour::Handle) {
@@ -102,15 +105,33 @@ impl Handle {
         }
     }
 
-    /// Withdraws a publication. This node serves it no more.
+    /// Withdraws a publication, and returns once the leader has confirmed that its row is gone. This node stops serving it at once.
     ///
-    /// The call does not wait for the leader. While the node runs, it repeats the withdrawal until the leader confirms that the row is gone.
+    /// The catalogues of other nodes follow within seconds. The paper's paths have no confirmation, so the call returns at once there.
     ///
     /// # Errors
     ///
-    /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
+    /// - [`StillListed`](Failure::StillListed): no confirmation has come before the deadline. While the node runs, it repeats the
+    ///   withdrawal. Call again to wait longer.
+    /// - [`Invalid`](Failure::Invalid): the node has not announced the publication since it started. To remove the row of an earlier run,
+    ///   announce it first.
+    /// - [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn withdraw(&self, publication: PublicationId) -> Result<(), Failure> {
-        self.run_briefly(|token| Command::Withdraw { token, publication }).await.map(drop)
+        self.wait_until_unlisted(|token| Command::Withdraw { token, publication }).await
+    }
+
+    /// Runs a command that ends when rows are gone.
+    pub(super) async fn wait_until_unlisted(
+        &self,
+        command: impl FnOnce(Token) -> Command<PeerId>,
+    ) -> Result<(), Failure> {
+        let mut running = pin!(self.run_long(command));
+        if let Ok(answer) = self.clock().timeout(self.deadline, &mut running).await {
+            return answer.map(drop);
+        }
+        // A command that is dropped before the node has read it does nothing.
+        self.status().await?;
+        running.now_or_never().unwrap_or(Err(Failure::StillListed)).map(drop)
     }
 
     /// Opens an encrypted stream to the publisher of a hit. Neither side sees the other's address. A [`Finder`](super::Finder) tries

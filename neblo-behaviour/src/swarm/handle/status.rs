@@ -79,7 +79,9 @@ impl Handle {
         self.shared.clock_ahead.load(Ordering::Relaxed)
     }
 
-    /// Lists the peers that must upgrade. This node has refused them within the last hour, because they run a release before 0.2.6.
+    /// Lists the peers that must upgrade. This node has refused them within the last hour, because their release is too old.
+    ///
+    /// A circle needs 0.2.6 or a later one. An open network with anonymous paths needs a later one.
     ///
     /// It lists only peers that this node has asked for a link, and members of its circle. Any stranger could claim such a release.
     pub fn list_outdated_peers(&self) -> Vec<PeerId> {

@@ -176,6 +176,20 @@ fn an_outdated_stranger_gets_no_link_and_is_listed_only_once_the_node_wants_one(
 }
 
 #[test]
+fn an_open_network_refuses_a_peer_that_keeps_one_ticket_on_all_links() {
+    neblo_testing::run(async |net| {
+        let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];
+        let peers: Vec<_> = nodes.iter().map(contact).collect();
+        let released = Hello { versions: Hello::VERSION_1, max_frame: 1 << 16, link: Some(1), ..Hello::default() };
+        nodes[0].behaviour_mut().first_frame = Some(Frame::<PeerId>::Hello(released).to_bytes().into());
+        send(&mut nodes[1], &peers[0], Lane::Urgent, nudge());
+        let handle = nodes[1].behaviour().handle();
+        run(&mut nodes, |_| handle.list_outdated_peers() == [peers[0].peer]).await;
+        assert_eq!(count_links(&mut nodes[1], peers[0].peer), 0);
+    });
+}
+
+#[test]
 fn a_join_names_an_outdated_peer_until_that_has_upgraded() {
     neblo_testing::run(async |net| {
         let mut nodes = vec![start_lazy(&net).await, start_lazy(&net).await];

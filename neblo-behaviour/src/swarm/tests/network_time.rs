@@ -11,7 +11,9 @@ fn a_node_notices_that_its_clock_is_an_hour_behind() {
         let now = nodes[0].behaviour().shared.clock.unix_seconds();
         for node in &mut nodes[1..] {
             let (versions, max_frame) = (Hello::VERSION_1, MAX_FRAME as u32);
-            let hello = Hello { versions, max_frame, clock: Some(now + 3_600), link: Some(1), ..Hello::default() };
+            let features = Hello::LINK_TICKETS;
+            let hello =
+                Hello { versions, features, max_frame, clock: Some(now + 3_600), link: Some(1), ..Hello::default() };
             node.behaviour_mut().first_frame = Some(Frame::<PeerId>::Hello(hello).to_bytes().into());
         }
         let peers: Vec<_> = nodes[1..].iter().map(contact).collect();

@@ -4,8 +4,11 @@ use super::streams::wait_for_request;
 use super::*;
 use crate::address::OverlayAddr;
 use crate::protocol::codec::Blob;
-use crate::protocol::interface::{Answer, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query};
+use crate::protocol::interface::{
+    Answer, CatalogueState, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query,
+};
 use crate::protocol::seal::Keys;
+use crate::swarm::Handle;
 use crate::swarm::keys::SwarmKeys;
 
 /// Waits for the next command of the first node's program.
@@ -33,6 +36,15 @@ pub(super) fn answer(nodes: &mut [Swarm<Behaviour>], token: u64, answer: Answer)
 fn pretend_ready(nodes: &mut [Swarm<Behaviour>]) {
     let ready = Status { address: Some(OverlayAddr(1)), ready: true, anonymity_set: 5, ..Status::default() };
     nodes[0].behaviour_mut().script_status(ready);
+}
+
+/// Returns a handle of the first node that asks leaders, because its catalogue is partial.
+fn ask_leaders(nodes: &[Swarm<Behaviour>]) -> Handle {
+    let handle = nodes[0].behaviour().handle();
+    let mut catalogue = handle.shared.catalogue.lock();
+    catalogue.is_followed = true;
+    catalogue.set_state(CatalogueState::Partial);
+    handle.clone().with_asking_leaders(true)
 }
 
 fn hit(key: [u8; 32], subgroup: u128, registration: u64) -> Hit {
@@ -86,7 +98,7 @@ fn a_service_that_has_moved_opens_while_its_former_path_is_silent() {
 fn a_service_whose_only_stream_fails_is_looked_up_again() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
-        let handle = nodes[0].behaviour().handle();
+        let handle = ask_leaders(&nodes);
         tokio::spawn(async move { handle.open("clock").await });
         pretend_ready(&mut nodes);
         for _ in 0..2 {
@@ -103,7 +115,7 @@ fn a_service_whose_only_stream_fails_is_looked_up_again() {
 fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
-        let handle = nodes[0].behaviour().handle();
+        let handle = ask_leaders(&nodes);
         let opening = tokio::spawn(async move { handle.open_key("clock", [7; 32]).await });
         pretend_ready(&mut nodes);
         // A leader is silent in the first round, so only the other four count.
@@ -123,7 +135,7 @@ fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
 fn a_finder_opens_ahead_and_keeps_a_hit_while_its_own_path_is_missing() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
-        let mut finder = nodes[0].behaviour().handle().find(b"clock".to_vec(), 20, |hit| hit.key == [7; 32]);
+        let mut finder = ask_leaders(&nodes).find(b"clock".to_vec(), 20, |hit| hit.key == [7; 32]);
         let finding = tokio::spawn(async move {
             finder.look_up(PATIENCE).await.unwrap();
             finder.connect_ahead(&[]);

@@ -11,6 +11,7 @@ mod nodes;
 mod partial_faults;
 mod range_handlers;
 mod readme;
+mod searches;
 mod seeds;
 mod slow_nodes;
 mod speed;
@@ -19,6 +20,7 @@ mod store;
 mod time;
 mod topics;
 mod unsteady_links;
+mod withdrawals;
 
 use std::time::Duration;
 

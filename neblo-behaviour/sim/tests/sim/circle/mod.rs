@@ -5,6 +5,7 @@ mod capture;
 mod homes;
 mod hours;
 mod keepers;
+mod leader_keys;
 mod roles;
 mod succession;
 mod tickets;

@@ -15,6 +15,10 @@ fn count_known_tickets(sim: &mut Simulation, members: u32) -> (usize, usize) {
     assert_eq!(hits.len(), members as usize - 1);
     hits.iter().for_each(|hit| connect(sim, spy, hit).unwrap());
     let streams: Vec<_> = sim.streams().values().filter(|stream| stream.accepted.is_some()).collect();
+    for stream in &streams {
+        let different: std::collections::BTreeSet<_> = stream.tickets.iter().collect();
+        assert_eq!(different.len(), stream.tickets.len(), "two links share a ticket");
+    }
     let is_known = |tickets: &[[u8; 16]]| tickets[..tickets.len() - 1].contains(&tickets[tickets.len() - 1]);
     (streams.len(), streams.iter().filter(|stream| is_known(&stream.tickets)).count())
 }
@@ -26,15 +30,11 @@ fn a_first_relay_finds_none_of_its_tickets() {
         let mut friends = Friends::gather(seed, 12, Config::default());
         let (all, known) = count_known_tickets(&mut friends.sim, 12);
         in_circles = (in_circles.0 + all, in_circles.1 + known);
-        for stream in friends.sim.streams().values().filter(|stream| stream.accepted.is_some()) {
-            let different: std::collections::BTreeSet<_> = stream.tickets.iter().collect();
-            assert_eq!(different.len(), stream.tickets.len(), "seed {seed}: two links share a ticket");
-        }
         let (all, known) = count_known_tickets(&mut start_ready_network(seed, 12, 75), 12);
         in_open = (in_open.0 + all, in_open.1 + known);
     }
     println!("streams and known tickets: {in_circles:?} in circles, {in_open:?} in open networks");
-    assert_eq!((in_circles, in_open), ((44, 0), (44, 44)));
+    assert_eq!((in_circles, in_open), ((44, 0), (44, 0)));
 }
 
 #[test]

@@ -7,11 +7,17 @@ use super::*;
 
 /// Starts the relay, which is a node too, and five homes.
 async fn start_homes(net: &Testnet, relay: relay::Config) -> Vec<Application> {
+    start_homes_with(net, relay, |_| ()).await
+}
+
+/// Does the same, and prepares each home before it joins.
+async fn start_homes_with(net: &Testnet, relay: relay::Config, prepare: impl Fn(&Application)) -> Vec<Application> {
     let mut all = vec![Application::start(net, Options { relay: Some(relay), ..Options::default() })];
     join(&all[0], None).await;
     for _ in 0..5 {
         let home = Application::start(net, Options { is_home: true, ..Options::default() });
         home.listen_at(net, &all[0]).await;
+        prepare(&home);
         join(&home, all.first()).await;
         all.push(home);
     }
@@ -47,11 +53,11 @@ fn a_relay_with_limits_is_spared_and_calls_say_so_at_once() {
 #[test]
 fn a_circuit_is_closed_once_a_direct_connection_stands() {
     run(async |net| {
-        let all = start_homes(&net, relay::Config::default()).await;
         // Their Hellos then name an address that the others can dial, as after punching a hole.
-        for home in &all[1..] {
+        let all = start_homes_with(&net, relay::Config::default(), |home| {
             home.with_swarm(|swarm| swarm.listen_on(home.machine.address())).unwrap();
-        }
+        })
+        .await;
         wait_until_ready(&net, &all).await;
         net.advance(MINUTE).await;
         expect_calls(&all).await;

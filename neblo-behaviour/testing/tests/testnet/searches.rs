@@ -1,0 +1,107 @@
+//! No word of a search reaches a leader, unless its caller allows that.
+
+use std::sync::{Arc, Mutex};
+
+use futures::StreamExt;
+use neblo_behaviour::swarm::{Announcement, CatalogueState, DirectoryEvent, LookupEvent};
+use neblo_testing::Member;
+
+use super::*;
+
+type Queries = Arc<Mutex<Vec<Vec<u8>>>>;
+
+/// Collects the queries that any of these members reads as the leader.
+fn collect_queries(members: &[Member]) -> Queries {
+    let queries = Queries::default();
+    for member in members {
+        let (handle, queries) = (member.handle().clone(), queries.clone());
+        let mut directory = handle.directory();
+        tokio::spawn(async move {
+            while let Some(event) = directory.next().await {
+                if let DirectoryEvent::Asked { ask, query, .. } = event {
+                    queries.lock().unwrap().push(query);
+                    handle.directory_answer(ask, Vec::new());
+                }
+            }
+        });
+    }
+    queries
+}
+
+/// Returns the number of hits for a payload.
+async fn search(handle: &Handle, payload: &'static [u8]) -> Result<usize, Failure> {
+    let mut lookup = handle.search(payload.to_vec(), 20, 5 * SECOND, move |row| *row.payload == *payload);
+    let mut count = 0;
+    while let Some(event) = lookup.next().await {
+        match event {
+            LookupEvent::Hits { hits, .. } => count += hits.len(),
+            LookupEvent::Failed(failure) => return Err(failure),
+            _ => {}
+        }
+    }
+    Ok(count)
+}
+
+async fn find(handle: &Handle, query: &[u8]) -> Result<usize, Failure> {
+    let mut finder = handle.find(query.to_vec(), 20, |_| true);
+    finder.look_up(5 * SECOND).await?;
+    Ok(finder.found().hits.len())
+}
+
+#[test]
+fn each_first_search_starts_the_catalogue_and_tells_no_leader() {
+    run(async |net| {
+        let members = net.start_circle(7).await;
+        let queries = collect_queries(&members);
+        let nodes: Vec<_> = members.iter().map(Member::handle).collect();
+        serve_greeting(nodes[0]).await;
+        let _listener = nodes[0].listen("lawyer").await.unwrap();
+        net.advance(10 * SECOND).await;
+
+        assert_eq!(search(nodes[1], b"lawyer").await, Ok(1));
+        assert_eq!(search(nodes[1], b"doctor").await, Ok(0));
+        assert_eq!(find(nodes[2], b"lawyer").await, Ok(1));
+        assert_eq!(find(nodes[2], b"doctor").await, Ok(0));
+        nodes[3].dial_name("lawyer").await.unwrap();
+        assert_eq!(nodes[4].dial_name("doctor").await.err(), Some(Failure::NotFound));
+        expect_greeting(nodes[5]).await;
+        assert_eq!(nodes[6].open_key("doctor", [9; 32]).await.err(), Some(Failure::NotFound));
+        assert_eq!(*queries.lock().unwrap(), Vec::<Vec<u8>>::new());
+    });
+}
+
+#[test]
+fn a_search_fails_if_the_catalogue_never_arrives() {
+    run(async |net| {
+        let node = net.start_unjoined_node().await;
+        assert_eq!(search(node.handle(), b"doctor").await, Err(Failure::NotSubscribed));
+    });
+}
+
+#[test]
+fn a_partial_catalogue_fails_a_search_unless_it_may_ask_leaders() {
+    run(async |net| {
+        let members = net.start_circle(5).await;
+        let queries = collect_queries(&members);
+        let ann = members[1].handle();
+        let catalogue = ann.catalogue();
+        // These rows have more bytes than a catalogue holds.
+        let mut offers = Vec::new();
+        for nth in 0..5_500_u32 {
+            let payload = [&nth.to_be_bytes()[..], &[0; 8_000]].concat();
+            let announcement = Announcement { secret: [7; 32], payload, expiry_day: u32::MAX };
+            offers.push(members[nth as usize % members.len()].handle().offer(announcement));
+        }
+        net.wait_until(async || catalogue.state() == CatalogueState::Partial).await;
+
+        assert_eq!(search(ann, b"doctor").await, Err(Failure::PartialCatalogue));
+        assert_eq!(find(ann, b"doctor").await, Err(Failure::PartialCatalogue));
+        assert_eq!(ann.dial_name("doctor").await.err(), Some(Failure::PartialCatalogue));
+        assert_eq!(ann.open("doctor").await.err(), Some(Failure::PartialCatalogue));
+        assert_eq!(ann.open_key("doctor", [9; 32]).await.err(), Some(Failure::NotFound));
+        assert_eq!(*queries.lock().unwrap(), Vec::<Vec<u8>>::new());
+
+        assert_eq!(search(&ann.clone().with_asking_leaders(true), b"doctor").await, Ok(0));
+        assert!(queries.lock().unwrap().contains(&b"doctor".to_vec()));
+    });
+}
