@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use neblo_protocol::address::OverlayAddr;
-use neblo_protocol::interface::{CatalogueState, Hit, ShelfRow};
+use neblo_protocol::interface::{CatalogueState, Hit, ShelfRow, Failure};
 use tokio::sync::Notify;
 
 /// A change of the [`Catalogue`](super::Catalogue).
@@ -44,6 +44,8 @@ struct Listener {
 pub(crate) struct CatalogueCopy {
     pub(crate) is_followed: bool,
     pub(crate) state: CatalogueState,
+    /// Whether its first load has ended.
+    was_loaded: bool,
     /// Whether the leader has named these rows over the present link. Otherwise, later ones may be missing.
     is_caught_up: bool,
     pub(crate) rows: BTreeMap<RowId, ShelfRow>,
@@ -77,14 +79,23 @@ impl CatalogueCopy {
     /// Returns the state for a search. A whole catalogue that has not caught up cannot say that a row does not exist.
     pub(crate) fn find_search_state(&self) -> CatalogueState {
         match self.state {
-            _ if !self.is_followed => CatalogueState::Partial,
             CatalogueState::Whole if !self.is_caught_up => CatalogueState::Loading,
             state => state,
         }
     }
 
+    /// Returns how the first load has ended, or `None` while it goes on.
+    pub(crate) fn find_first_load(&self) -> Option<Result<(), Failure>> {
+        match (self.is_closed, self.was_loaded) {
+            (true, _) => Some(Err(Failure::Closed)),
+            (false, true) => Some(Ok(())),
+            (false, false) => None,
+        }
+    }
+
     pub(crate) fn set_state(&mut self, state: CatalogueState) {
         self.state = state;
+        self.was_loaded |= state != CatalogueState::Loading;
         self.wake();
     }
 

@@ -139,6 +139,8 @@ pub struct Handle {
     pub(crate) service_seed: [u8; 32],
     /// Among whom its calls accept fewer than four people.
     pub(crate) trust: Trust,
+    /// Whether a search may send its query to the leaders if the catalogue is partial.
+    asks_leaders: bool,
     /// Whether publications and streams do without hiding this node.
     pub(crate) is_open: bool,
     /// Time limit of calls that wait for the network.
@@ -176,6 +178,7 @@ impl Handle {
             peer_id,
             service_seed,
             trust: Trust::Nobody,
+            asks_leaders: false,
             is_open: false,
             deadline: DEFAULT_DEADLINE,
             resume_timeout: None,
