@@ -12,14 +12,14 @@ use std::io;
 use std::sync::Arc;
 
 use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Announcement, Failure};
+use neblo_protocol::interface::{Announcement, Company, Consent, Failure};
 
 use self::address_policy::{Disclosure, Network};
 use self::budget::{Account, Owner};
-use self::layers::StreamState;
+use self::layers::{PauseRule, StreamState};
 use crate::budget::MemoryBudget;
-use crate::net::{Address, Connection, Listener, Pause, Stream};
-use crate::swarm::{Behaviour, Handle, Offer, SwarmConfig};
+use crate::net::{Address, Connection, ListenOptions, Listener, Stream};
+use crate::swarm::{Behaviour, Handle, Offer, SwarmConfig, Watcher};
 
 pub use crate::swarm::keys::SwarmKeys;
 
@@ -101,14 +101,18 @@ impl ConnectionExt for Connection {
 }
 
 pub trait HandleExt {
-    async fn drain_connections(&self) -> io::Result<()>;
+    async fn finish_work(&self) -> io::Result<()>;
     async fn close_connections(&self);
     fn migrates_data(&self) -> bool;
+    fn with_dial_pause_rule(self, pause: PauseRule) -> Self;
+    fn with_consent(self, consent: Arc<Consent>) -> Self;
+    async fn set_consent(&self, consent: Consent) -> Result<(), Failure>;
+    fn end_consent_of_offers(&self);
 }
 
 impl HandleExt for Handle {
-    async fn drain_connections(&self) -> io::Result<()> {
-        self.drain_connections().await
+    async fn finish_work(&self) -> io::Result<()> {
+        self.finish_work().await
     }
 
     async fn close_connections(&self) {
@@ -118,20 +122,58 @@ impl HandleExt for Handle {
     fn migrates_data(&self) -> bool {
         self.migrates_data()
     }
+
+    fn with_dial_pause_rule(self, pause: PauseRule) -> Self {
+        self.with_dial_pause_rule(pause)
+    }
+
+    fn with_consent(self, consent: Arc<Consent>) -> Self {
+        self.with_consent(consent)
+    }
+
+    async fn set_consent(&self, consent: Consent) -> Result<(), Failure> {
+        self.set_consent(consent).await
+    }
+
+    fn end_consent_of_offers(&self) {
+        self.end_consent_of_offers();
+    }
 }
 
+pub trait ListenOptionsExt {
+    fn with_pause_rule(self, pause: PauseRule) -> Self;
+}
+
+impl ListenOptionsExt for ListenOptions {
+    fn with_pause_rule(self, pause: PauseRule) -> Self {
+        self.with_pause_rule(pause)
+    }
+}
+
+pub type PauseControl = Box<dyn Fn(&Handle, PauseRule) + Send + Sync>;
+
 pub trait ListenerExt {
-    fn for_exposed_port(handle: &Handle, announcement: &Announcement, address: Address) -> Result<Listener, Failure>;
-    fn control_pause(&self) -> Box<dyn Fn(Option<Pause>) + Send + Sync>;
+    fn for_exposed_port(
+        handle: &Handle,
+        announcement: &Announcement,
+        address: Address,
+        pause: PauseRule,
+    ) -> Result<Listener, Failure>;
+    fn control_pause(&self) -> PauseControl;
     fn observe_pause(&self) -> Box<dyn Fn() -> bool + Send + Sync>;
 }
 
 impl ListenerExt for Listener {
-    fn for_exposed_port(handle: &Handle, announcement: &Announcement, address: Address) -> Result<Self, Failure> {
-        Self::for_exposed_port(handle, announcement, address)
+    fn for_exposed_port(
+        handle: &Handle,
+        announcement: &Announcement,
+        address: Address,
+        pause: PauseRule,
+    ) -> Result<Self, Failure> {
+        Self::for_exposed_port(handle, announcement, address, pause)
     }
 
-    fn control_pause(&self) -> Box<dyn Fn(Option<Pause>) + Send + Sync> {
+    fn control_pause(&self) -> PauseControl {
         Box::new(self.control_pause())
     }
 
@@ -177,5 +219,20 @@ pub trait SwarmConfigExt {
 impl SwarmConfigExt for SwarmConfig {
     fn for_host(self) -> Self {
         self.for_host()
+    }
+}
+
+pub trait WatcherExt {
+    fn company(&self) -> Company;
+    fn has_too_few(&self) -> bool;
+}
+
+impl WatcherExt for Watcher {
+    fn company(&self) -> Company {
+        self.company()
+    }
+
+    fn has_too_few(&self) -> bool {
+        self.has_too_few()
     }
 }

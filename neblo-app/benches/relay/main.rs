@@ -26,7 +26,7 @@
 //! ```
 //!
 //! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
-//! `answers --released PROGRAM` times small requests beside large transfers on home lines. `full-circle` runs 150 members.
+//! `answers --baseline PROGRAM` times small requests beside large transfers on home lines. `full-circle` runs 150 members.
 //! `crowd` and `idle` compare a new album and an idle node with Debian's `syncthing`.
 //! `programs` compares a client of the node's API with an embedded node.
 //!
@@ -137,7 +137,7 @@ enum Role {
     Tor(tor::Options),
     /// Compare a connection with a raw anonymous stream
     Connection(connection::Options),
-    /// Time small requests beside large transfers on home lines, in turns with an earlier release
+    /// Time small requests beside large transfers on home lines, in turns with another build
     #[cfg(target_os = "linux")]
     Answers(network::answers::Options),
     /// Time a new album's way to five friends, with and without a keeper, and with Syncthing

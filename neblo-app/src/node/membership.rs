@@ -4,13 +4,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use libp2p::identity::Keypair;
+use neblo_behaviour::Clock;
 use neblo_host::circle::{CircleStatus, Membership};
 use neblo_host::{Builder, Error, Host, PostFiles, SavedState, Storage, topic::PostRecord};
-use neblo_behaviour::Clock;
 
 use super::DataDir;
 use super::integrity::{CIRCLE, IDENTITY_FILE, LOST_DATABASE, check_settings};
-use crate::{config::{CONFIG_FILE, Config, Overrides, settings}, formats::network::{NetworkSecret, Policy, check_title, shorten_title}, problem::{Code, NextStep, NodeProblem, Problem}, randomness::Randomness, storage::store::is_locked};
+use crate::{
+    config::{CONFIG_FILE, Config, Overrides, settings},
+    formats::network::{NetworkSecret, Policy, check_title, shorten_title},
+    problem::{Code, NextStep, NodeProblem, Problem},
+    randomness::Randomness,
+    storage::store::is_locked,
+};
 
 /// Database setting that names the network of an invitation, until a member has let this node in.
 const INVITED: &str = "invited";

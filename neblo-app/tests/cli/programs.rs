@@ -28,7 +28,7 @@ struct Circle {
 }
 
 impl Circle {
-    /// With `NEBLO_RELEASED`, all members but the ends run that program.
+    /// With `NEBLO_BASELINE`, all members but the ends run that program.
     fn start(size: usize) -> Self {
         let mut circle = Self { nodes: Vec::new(), dir: NestedDir::create() };
         for number in 0..size {
@@ -36,8 +36,8 @@ impl Circle {
             std::fs::create_dir(&data_dir).unwrap();
             std::fs::write(data_dir.join("neblo.toml"), format!("join_cost = 0\nlisten = [\"{LISTEN}\"]\n")).unwrap();
             let prepare = |args: &[&str]| {
-                let released = std::env::var_os("NEBLO_RELEASED").filter(|_| !ENDS.contains(&number));
-                let mut command = released.map_or_else(neblo, Command::new);
+                let baseline = std::env::var_os("NEBLO_BASELINE").filter(|_| !ENDS.contains(&number));
+                let mut command = baseline.map_or_else(neblo, Command::new);
                 command.args(args).arg("--data-dir").arg(&data_dir);
                 command
             };

@@ -157,7 +157,7 @@ fn main() -> std::process::ExitCode {
         ipfs::an_old_code_leads_to_a_friend: [Lab, KUBO, Request],
         line::measure_one_link: [Lab, Request],
         places::a_full_relay_is_named: [Lab, Request],
-        quick::released: [Lab, Request],
+        quick::baseline: [Lab, Request],
         soak::a_week_in_an_hour: [Lab, Request],
         whole::whole: [Lab, Request],
     })

@@ -27,7 +27,7 @@ pub(crate) struct Net {
     /// Time at which all nodes were started.
     pub(crate) since: Instant,
     /// The program of release 0.2.6, and the nodes that run it.
-    pub(crate) released: Option<(PathBuf, Vec<usize>)>,
+    pub(crate) baseline: Option<(PathBuf, Vec<usize>)>,
     /// The settings of nodes that find each other by codes alone.
     settings: Option<String>,
     dir: TempDir,
@@ -60,7 +60,7 @@ impl Net {
     pub(crate) fn start_on(lab: Lab, hosts: Vec<Host>) -> Self {
         let dir = TempDir::with_prefix("neblo-home-").unwrap();
         let mut net =
-            Self { nodes: Vec::new(), hosts, since: Instant::now(), released: None, settings: None, dir, lab };
+            Self { nodes: Vec::new(), hosts, since: Instant::now(), baseline: None, settings: None, dir, lab };
         let first = net.launch(0);
         net.nodes.push(first);
         let others: Vec<_> = (1..net.hosts.len()).collect();
@@ -72,7 +72,7 @@ impl Net {
     /// Creates a network without nodes. They start with these settings, and get no bootstrap address.
     pub(crate) fn prepare(lab: Lab, settings: String) -> Self {
         let (dir, settings) = (TempDir::with_prefix("neblo-home-").unwrap(), Some(settings));
-        Self { nodes: Vec::new(), hosts: Vec::new(), since: Instant::now(), released: None, settings, dir, lab }
+        Self { nodes: Vec::new(), hosts: Vec::new(), since: Instant::now(), baseline: None, settings, dir, lab }
     }
 
     /// Creates the data directory of the next node.
@@ -177,15 +177,15 @@ impl Net {
     }
 
     /// Whether a node runs release 0.2.6.
-    fn is_released(&self, number: usize) -> bool {
-        self.released.as_ref().is_some_and(|(_, nodes)| nodes.contains(&number))
+    fn is_baseline(&self, number: usize) -> bool {
+        self.baseline.as_ref().is_some_and(|(_, nodes)| nodes.contains(&number))
     }
 
     /// The program of a node.
     fn program(&self, number: usize) -> Command {
-        match &self.released {
-            Some((released, _)) if self.is_released(number) => {
-                let mut command = Command::new(released);
+        match &self.baseline {
+            Some((baseline, _)) if self.is_baseline(number) => {
+                let mut command = Command::new(baseline);
                 command.env_remove("NEBLO_DATA_DIR").env_remove("NEBLO_LOG").stdin(Stdio::null());
                 command
             }

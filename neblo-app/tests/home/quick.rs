@@ -50,13 +50,13 @@ pub(crate) fn families() {
 }
 
 /// Nodes of release 0.2.6 and of this one are one circle, and nodes at home reach both.
-pub(crate) fn released() {
-    let released = std::env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.2.6");
+pub(crate) fn baseline() {
+    let baseline = std::env::var_os("NEBLO_BASELINE").expect("NEBLO_BASELINE names the program of release 0.2.6");
     let mut lab = Lab::open();
     let end = Instant::now() + Duration::from_secs(110);
     let founder = lab.host(Kind::Open);
     let mut net = Net::prepare(lab, "join_cost = 3\n".to_owned());
-    net.released = Some((released.into(), vec![1, 2]));
+    net.baseline = Some((baseline.into(), vec![1, 2]));
     found(&founder, &net.make_data_dir(), &[]);
     net.resume(founder);
     for _ in 1..4 {

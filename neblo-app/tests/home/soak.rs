@@ -1,6 +1,6 @@
 //! A week in an hour: a circle behind routers with a keeper, a followed folder and a service. Members sleep, are killed, and upgrade.
 //!
-//! `NEBLO_RELEASED` names the program of release 0.2.6. `NEBLO_SOAK_MINUTES` changes the duration, and `NEBLO_PROGRAM` the program.
+//! `NEBLO_BASELINE` names the program of release 0.2.6. `NEBLO_SOAK_MINUTES` changes the duration, and `NEBLO_PROGRAM` the program.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -288,7 +288,7 @@ pub(crate) fn a_week_in_an_hour() {
     crate::harness::enforce_time_limits();
     let program = locate_program();
     let earlier =
-        PathBuf::from(env::var_os("NEBLO_RELEASED").expect("NEBLO_RELEASED names the program of release 0.2.6"));
+        PathBuf::from(env::var_os("NEBLO_BASELINE").expect("NEBLO_BASELINE names the program of release 0.2.6"));
     let duration =
         Duration::from_secs(60 * env::var("NEBLO_SOAK_MINUTES").map_or(60, |minutes| minutes.parse().unwrap()));
     let mut lab = Lab::open();

@@ -132,9 +132,8 @@ impl Handle {
         self.with_dial_pause_rule(PauseRule::Chosen(pause))
     }
 
-    #[doc(hidden)]
     #[must_use]
-    pub fn with_dial_pause_rule(mut self, pause: PauseRule) -> Self {
+    pub(crate) fn with_dial_pause_rule(mut self, pause: PauseRule) -> Self {
         self.dial_pause = pause;
         self
     }

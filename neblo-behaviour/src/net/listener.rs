@@ -12,12 +12,15 @@ use neblo_protocol::interface::{Announcement, Failure};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::{address::Address, pause::Policy};
 use super::connection::Connection;
 use super::port::Port;
 use super::stream::Stream;
-use crate::swarm::{Handle, crowd::{Pause, PauseRule}};
+use super::{address::Address, pause::Policy};
 use crate::swarm::Offer;
+use crate::swarm::{
+    Handle,
+    crowd::{Pause, PauseRule},
+};
 
 /// The default limit on connections. Relays have room for all, even if each crosses one link five times.
 const MAX_CONNECTIONS: u16 = 200;
@@ -65,9 +68,8 @@ impl ListenOptions {
         Self::at_once().with_pause_rule(PauseRule::Chosen(pause))
     }
 
-    #[doc(hidden)]
     #[must_use]
-    pub fn with_pause_rule(self, pause: PauseRule) -> Self {
+    pub(crate) fn with_pause_rule(self, pause: PauseRule) -> Self {
         Self { pause, ..self }
     }
 

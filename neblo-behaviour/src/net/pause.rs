@@ -1,11 +1,13 @@
 //! Keeps a listener from answering, and a caller from calling, while too few people are online (design D18).
 
-
 use futures::future::{Either, select};
 use neblo_protocol::interface::Failure;
 use tokio::sync::watch;
 
-use crate::swarm::{Handle, crowd::{Crowd, Pause, PauseRule, Trust}, Watcher};
+use crate::swarm::{
+    Handle, Watcher,
+    crowd::{Crowd, Pause, PauseRule, Trust},
+};
 
 /// The choices for one listener or caller.
 #[derive(Clone, Debug, Default)]

@@ -25,9 +25,12 @@ use super::greeting::{Message, Password, ResumeToken, check_password, read_token
 use super::pause::{PauseWatch, Policy};
 use super::resumable::StreamSupply;
 use super::start::start_resumable;
-use crate::swarm::{open_connections::{Close, CloseOrder}, crowd::Pause};
 use crate::swarm::{AnonymousStream, Handle};
 use crate::swarm::{Incoming, IncomingStream, Offer};
+use crate::swarm::{
+    crowd::Pause,
+    open_connections::{Close, CloseOrder},
+};
 
 /// Time limit for a greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use neblo_protocol::address::OverlayAddr;
-use neblo_protocol::interface::{CatalogueState, Hit, ShelfRow, Failure};
+use neblo_protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
 use tokio::sync::Notify;
 
 /// A change of the [`Catalogue`](super::Catalogue).

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::protocol::interface::{Company, Consent, Failure};
+use neblo_protocol::interface::{Company, Consent, Failure};
 
 /// How a listener or a caller pauses while fewer than four people are online, because the other end could then identify it.
 ///

@@ -3,16 +3,19 @@
 //! Once a leader has stored a publication, the node renews it by itself, also over other paths and leaders. It pauses while too few people
 //! are online, because a renewal or an answer would then name its publisher.
 
-use std::collections::{BTreeSet, HashMap, BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use libp2p_identity::PeerId;
 use neblo_protocol::backoff::Backoff;
-use neblo_protocol::interface::{Announcement, Answer, Command, Failure, PublicationId, Token, Company};
+use neblo_protocol::interface::{Announcement, Answer, Command, Company, Failure, PublicationId, Token};
 
-use crate::swarm::{clock::{Clock, Sleep}, crowd::{Crowd, Trust}};
+use crate::swarm::{
+    clock::{Clock, Sleep},
+    crowd::{Crowd, Trust},
+};
 
 /// Pauses after a failure inside this node. A subgroup is often too small only for a moment, and another try sends nothing.
 const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(2) };

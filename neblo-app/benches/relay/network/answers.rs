@@ -20,9 +20,9 @@ const QUIET_REQUESTS: u32 = 4;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// The program of an earlier release. Its circles take turns with those of this one
+    /// Another program `neblo` to compare with. Its circles take turns with those of this one
     #[arg(long, value_name = "PROGRAM")]
-    released: Option<PathBuf>,
+    baseline: Option<PathBuf>,
     /// The program of this release
     #[arg(long, default_value = env!("CARGO_BIN_EXE_neblo"), hide_default_value = true)]
     program: PathBuf,
@@ -69,7 +69,7 @@ fn find_percentile(samples: &mut [f64], percent: usize) -> f64 {
 
 pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     anyhow::ensure!(options.uploads.len() >= 5, "a circle for this needs five members");
-    let programs = std::iter::once(&options.program).chain(&options.released);
+    let programs = std::iter::once(&options.program).chain(&options.baseline);
     let mut programs = Vec::from_iter(programs.map(|program| (program, Figures::default())));
     for circle in 0..options.circles {
         for (program, figures) in &mut programs {

@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 
-use neblo_host::code::pasted::clean;
+use neblo_host::internal::pasted::clean;
 use neblo_platform::process::replace_arguments;
 
 use crate::{formats::codes::Scheme, problem::Problem};

@@ -8,7 +8,20 @@ use neblo_behaviour::Clock;
 use neblo_host::{Builder, JoinCode};
 
 use super::{Files, hints};
-use crate::{config::{Config, Overrides}, formats::{codes::{address, invitation::InvitationError}, network::shorten_title}, frontend::output::Output, node::{DataDir, Node, membership::{found_circle, prepare_to_accept, choose_open_network, would_enter_open_network}}, problem::Problem, randomness::Randomness};
+use crate::{
+    config::{Config, Overrides},
+    formats::{
+        codes::{address, invitation::InvitationError},
+        network::shorten_title,
+    },
+    frontend::output::Output,
+    node::{
+        DataDir, Node,
+        membership::{choose_open_network, found_circle, prepare_to_accept, would_enter_open_network},
+    },
+    problem::Problem,
+    randomness::Randomness,
+};
 
 /// Default deadline, the same as for a [`Handle`](neblo_behaviour::Handle).
 const DEADLINE: Duration = Duration::from_secs(60);

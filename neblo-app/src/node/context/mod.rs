@@ -31,6 +31,7 @@ pub(super) mod versions;
 use std::path::Path;
 use std::sync::Arc;
 
+use neblo_behaviour::internal::WatcherExt;
 use neblo_behaviour::swarm::{Handle, Watcher};
 use neblo_protocol::interface;
 use parking_lot::Mutex;

@@ -37,8 +37,7 @@ impl Context {
         let query = tag.encode().unwrap_or_default();
         let key = memmem::Finder::new(if let Query::Tag { key, .. } = &tag { key.as_str() } else { "" }).into_owned();
         // The tag is a hash, and no word of the user.
-        let handle =
-            self.choose_handle(allow_weak).with_asking_leaders(true).with_deadline(window);
+        let handle = self.choose_handle(allow_weak).with_asking_leaders(true).with_deadline(window);
         handle.search(query, limit, window, move |row| key.find(&row.payload).is_some())
     }
 

@@ -6,8 +6,13 @@ use std::time::Duration;
 
 use futures::stream::{once, pending, select_all};
 use futures::{FutureExt, StreamExt};
-use neblo_behaviour::net::{self, Connection, ListenOptions, Listener, ListenerEvent, Stream, layers::PauseRule};
+use neblo_behaviour::internal::HandleExt;
+use neblo_behaviour::internal::ListenOptionsExt;
 use neblo_behaviour::{Failure, Handle};
+use neblo_behaviour::{
+    internal::layers::PauseRule,
+    net::{self, Connection, ListenOptions, Listener, ListenerEvent, Stream},
+};
 use tokio::sync::watch;
 
 use super::{

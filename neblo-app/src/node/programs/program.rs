@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use neblo_behaviour::{Failure, Handle, protocol::interface::Consent, swarm::Watcher};
+use neblo_behaviour::internal::HandleExt;
+use neblo_behaviour::internal::WatcherExt;
+use neblo_behaviour::{Failure, Handle, swarm::Watcher};
+use neblo_protocol::interface::Consent;
 
 use super::{
     quota::{Quota, Quotas},

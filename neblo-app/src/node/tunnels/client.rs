@@ -8,10 +8,20 @@ use std::time::{Duration, Instant};
 use neblo_behaviour::internal::AddressExt;
 use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::{internal::layers::Dialer, net::Address};
-use neblo_protocol::interface::{Failure, Refusal, Consent};
+use neblo_protocol::interface::{Consent, Failure, Refusal};
 use parking_lot::Mutex;
 
-use crate::{formats::{codes::connect::ConnectLink, query::Query}, model::{Pause, Services}, node::{failure, pauses::{fail_if_paused, check_chosen_pause, convert_pause}, tunnels::Tunnels}, problem::{Code, NextStep, NodeProblem}, streams::tunnel::{Connection, Tunnel}};
+use crate::{
+    formats::{codes::connect::ConnectLink, query::Query},
+    model::{Pause, Services},
+    node::{
+        failure,
+        pauses::{check_chosen_pause, convert_pause, fail_if_paused},
+        tunnels::Tunnels,
+    },
+    problem::{Code, NextStep, NodeProblem},
+    streams::tunnel::{Connection, Tunnel},
+};
 
 /// Most tunnels.
 const MAX_LINKS: usize = 256;

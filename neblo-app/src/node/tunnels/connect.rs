@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use neblo_behaviour::protocol::interface::Consent;
+use neblo_behaviour::internal::WatcherExt;
+use neblo_protocol::interface::Consent;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::io::InspectWriter;

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::{internal::{AddressExt, layers::PauseRule}, Handle};
 use neblo_behaviour::internal::ListenerExt;
 use neblo_behaviour::net::{Address, Listener};
 use neblo_behaviour::swarm::{Offer, OfferState};
+use neblo_behaviour::{
+    Handle,
+    internal::{AddressExt, layers::PauseRule},
+};
 use neblo_protocol::interface::{Announcement, Failure};
 use parking_lot::{Mutex, MutexGuard};
 use rand::{Rng, RngExt};
@@ -15,7 +18,24 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::server::TunnelServer;
-use crate::{formats::{codes::{connect::{ConnectLink, Password}, service::ServiceAddress}, metadata::Metadata}, model::{self, ExposeRequest, ListedExposure, Pause, UnexposeRequest}, node::{failure, pauses::{convert_pause, check_chosen_pause}, tunnels::Tunnels}, problem::{Code, NextStep, NodeProblem}, streams::tunnel::Endpoint, tasks};
+use crate::{
+    formats::{
+        codes::{
+            connect::{ConnectLink, Password},
+            service::ServiceAddress,
+        },
+        metadata::Metadata,
+    },
+    model::{self, ExposeRequest, ListedExposure, Pause, UnexposeRequest},
+    node::{
+        failure,
+        pauses::{check_chosen_pause, convert_pause},
+        tunnels::Tunnels,
+    },
+    problem::{Code, NextStep, NodeProblem},
+    streams::tunnel::Endpoint,
+    tasks,
+};
 
 /// Name of the database setting that holds them.
 const SETTING: &str = "exposed";

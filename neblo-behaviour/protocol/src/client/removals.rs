@@ -137,7 +137,7 @@ impl Removals {
 
 impl<P: Peer> Client<P> {
     pub(crate) fn find_row_state(&self, id: PublicationId) -> RowState {
-        if self.publications.get(id).is_some() {
+        if self.publications.get(id).is_some() || self.paused.contains_key(&id) {
             RowState::Announced
         } else if self.removals.pending.contains_key(&id) {
             RowState::Withdrawing

@@ -111,7 +111,6 @@ impl Interface {
     fn has_address(&self, ip: IpAddr) -> bool {
         self.addresses.iter().any(|own| own.ip == ip)
     }
-
 }
 
 impl Network {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::Stream;
 use neblo_protocol::catalogue_rpc::SavedCatalogue;
-use neblo_protocol::interface::{CatalogueState, Hit, ShelfRow, Failure};
+use neblo_protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
 
 use super::Handle;
 use crate::swarm::catalogue::CatalogueEvent;

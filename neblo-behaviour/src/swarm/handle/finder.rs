@@ -12,10 +12,10 @@ use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn, key_query};
 
 use super::catalogue::RowFilter;
-use super::lookup::{HomeSearch, Goal, Otherwise};
+use super::lookup::{Goal, HomeSearch, Otherwise};
 use super::{Handle, Lookup, Race};
-use crate::swarm::{event::LookupEvent, crowd::Trust};
 use crate::swarm::stream::AnonymousStream;
+use crate::swarm::{crowd::Trust, event::LookupEvent};
 
 /// Time to collect more hits after the first. Leaders answer within tens of milliseconds.
 const COLLECT: Duration = Duration::from_millis(300);

@@ -1,14 +1,17 @@
 //! Announces, finds and indexes publications, for programs with a search of their own.
 
-use std::{io::ErrorKind, pin::pin};
 use std::time::Duration;
+use std::{io::ErrorKind, pin::pin};
 
-use futures::{channel::oneshot, FutureExt};
+use futures::{FutureExt, channel::oneshot};
 use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Announcement, Answer, Command, Failure, Hit, PublicationId, Refusal, Company, Token};
+use neblo_protocol::interface::{Announcement, Answer, Command, Company, Failure, Hit, PublicationId, Refusal, Token};
 
 use super::{Directory, Handle, Incoming, Pending, Request};
-use crate::swarm::{stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA}, crowd::Trust};
+use crate::swarm::{
+    crowd::Trust,
+    stream::{AnonymousStream, ConnectCall, MAX_EARLY_DATA},
+};
 
 /// Time limit for a stream, from the command to the end of the handshake.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);

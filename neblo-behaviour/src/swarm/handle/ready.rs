@@ -1,9 +1,9 @@
 //! Waits until the network is ready, and finds out what is missing.
 
-use std::{time::Duration, sync::Arc};
+use std::{sync::Arc, time::Duration};
 
 use neblo_protocol::client::AnonymitySet;
-use neblo_protocol::interface::{Command, Details, Failure, Purpose, Status, Consent};
+use neblo_protocol::interface::{Command, Consent, Details, Failure, Purpose, Status};
 
 use super::{Handle, Request};
 use crate::swarm::crowd::Trust;
@@ -28,15 +28,13 @@ impl Handle {
     }
 
     /// Returns a handle that accepts fewer than four people while this consent holds. Somebody must [watch](Self::watch) the node.
-    #[doc(hidden)]
     #[must_use]
-    pub fn with_consent(self, consent: Arc<Consent>) -> Self {
+    pub(crate) fn with_consent(self, consent: Arc<Consent>) -> Self {
         Self { trust: Trust::Named(consent), ..self }
     }
 
     /// Takes back what [`with_consent`](Self::with_consent) has allowed to offers. Listeners have a policy of their own.
-    #[doc(hidden)]
-    pub fn end_consent_of_offers(&self) {
+    pub(crate) fn end_consent_of_offers(&self) {
         self.shared.offers.lock().end_consents();
         self.shared.waker.wake();
     }
@@ -78,8 +76,7 @@ impl Handle {
     /// # Errors
     ///
     /// The same as for [`allow_weak_anonymity`](Self::allow_weak_anonymity).
-    #[doc(hidden)]
-    pub async fn set_consent(&self, consent: Consent) -> Result<(), Failure> {
+    pub(crate) async fn set_consent(&self, consent: Consent) -> Result<(), Failure> {
         self.submit(Request::Notify(Command::SetConsent { consent })).await
     }
 

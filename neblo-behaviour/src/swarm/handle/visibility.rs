@@ -4,7 +4,7 @@ use libp2p_identity::PeerId;
 use neblo_protocol::interface::{Command, Failure};
 
 use super::{Handle, Request};
-use crate::swarm::{offers::Anonymity, crowd::Trust};
+use crate::swarm::{crowd::Trust, offers::Anonymity};
 
 /// # Services that need not hide
 ///

@@ -11,10 +11,10 @@ use futures::future::select;
 use futures::stream::{BoxStream, unfold};
 use futures::{SinkExt, Stream, StreamExt};
 use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Details, Failure, Purpose, Status, Company};
+use neblo_protocol::interface::{Company, Details, Failure, Purpose, Status};
 use tokio::sync::{Notify, watch};
 
-use super::ready::{find_missing, count_too_few};
+use super::ready::{count_too_few, find_missing};
 use super::{Handle, Request, State};
 use crate::swarm::crowd::{Crowd, Trust};
 
@@ -146,14 +146,12 @@ impl Watcher {
     }
 
     /// Returns the other members, whom a consent may name.
-    #[doc(hidden)]
-    pub fn company(&self) -> Company {
+    pub(crate) fn company(&self) -> Company {
         self.inspect_crowd(|crowd| crowd.company.clone())
     }
 
     /// Returns whether too few are online to hide the node, whatever its user has agreed to.
-    #[doc(hidden)]
-    pub fn has_too_few(&self) -> bool {
+    pub(crate) fn has_too_few(&self) -> bool {
         self.inspect_crowd(|crowd| crowd.too_few.is_some())
     }
 

@@ -2,12 +2,14 @@
 
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::codec::Blob;
-use neblo_protocol::interface::{Answer, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query, CatalogueState};
+use neblo_protocol::interface::{
+    Answer, CatalogueState, Command, Failure, Hit, Refusal, Status, StreamHeader, key_query,
+};
 use neblo_protocol::seal::Keys;
 
 use super::streams::wait_for_request;
 use super::*;
-use crate::swarm::{keys::SwarmKeys, Handle};
+use crate::swarm::{Handle, keys::SwarmKeys};
 
 /// Waits for the next command of the first node's program.
 pub(super) async fn next_command(nodes: &mut [Swarm<Behaviour>]) -> Command<PeerId> {

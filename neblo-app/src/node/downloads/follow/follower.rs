@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::join;
 use neblo_protocol::backoff::Backoff;
+use rand::RngExt;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use rand::RngExt;
 
 use super::{
     super::{
