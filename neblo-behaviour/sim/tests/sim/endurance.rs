@@ -188,6 +188,7 @@ fn describe(name: &str, times: &mut [Duration]) -> [Duration; 2] {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn publications_are_found_and_streams_open_while_hosts_hang_and_restart() {
     let (mut searches, mut streams, mut incomplete) = (Vec::new(), Vec::new(), 0);
     for seed in seeds(2_000..2_008) {

@@ -286,6 +286,7 @@ fn the_ring_holds_by_a_hundred_seeds() {
 /// - A peer that had left refused the ring's requests without saying why, so a member kept it as a finger.
 /// - A nudge was lost, so a quiet member missed a new successor until its next round.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn the_ring_holds_by_seeds_that_failed_once() {
     for seed in [2_357, 2_590, 5_636, 6_133, 10_477, 15_125, 16_996, 22_172, 47_951, 76_734, 89_449] {
         run(seed).unwrap_or_else(|wrong| panic!("{wrong}"));

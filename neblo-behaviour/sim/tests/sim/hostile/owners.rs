@@ -146,6 +146,7 @@ fn owners_that_lie_about_a_subgroup_need_two_of_three_copies() {
 
 /// A peer that chooses its address can own the copies that it wants.
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_peer_that_chooses_its_address_can_name_a_false_leader() {
     for copies in 0..=3u8 {
         // A peer has chosen its address to own each of the first copies.

@@ -46,6 +46,7 @@ fn check_seeds(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
 fn a_few_seeds_keep_the_contract() {
     check_seeds(crate::all_seeds(0..USUAL_SEEDS as u64));
 }
