@@ -3,7 +3,7 @@
 //! An [`Author`] sends her message over anonymous paths to another member, an *exit*. The exit's program validates the message, and
 //! publishes it. All subscribers then get it as any other, also those without NEBLO. This module never touches gossipsub itself.
 //!
-//! ```no_run,standalone_crate
+//! ```no_run
 //! # use futures::StreamExt;
 //! # use libp2p::gossipsub::{self, IdentTopic};
 //! # use libp2p::swarm::SwarmEvent;

@@ -26,7 +26,7 @@ type Dial = Shared<BoxFuture<'static, Result<Connection, Failure>>>;
 
 /// Connects hyper's client to URLs whose host is an [`Address`]. It refuses all others, and never asks a name server.
 ///
-/// ```no_run,standalone_crate
+/// ```no_run
 /// # use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 /// # use neblo_behaviour::{Handle, net::{Address, Connector, Pause}};
 /// # async fn example(neblo: Handle, address: Address) -> Result<(), Box<dyn std::error::Error>> {

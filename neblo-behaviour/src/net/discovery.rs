@@ -1,6 +1,6 @@
 //! Finds the other swarms of a program on [`Transport`](super::Transport). It takes the place of libp2p's mDNS, and has the same events.
 //!
-//! ```no_run,standalone_crate
+//! ```no_run
 //! use libp2p::SwarmBuilder;
 //! use neblo_behaviour::net::{Pause, Transport, discovery};
 //!

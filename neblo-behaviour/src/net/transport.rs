@@ -35,7 +35,7 @@ type Event = TransportEvent<Upgrade, io::Error>;
 
 /// Carries a second libp2p swarm anonymously. Its behaviours need no change.
 ///
-/// ```no_run,standalone_crate
+/// ```no_run
 /// use libp2p::{SwarmBuilder, ping};
 /// use neblo_behaviour::net::{Pause, Transport};
 ///

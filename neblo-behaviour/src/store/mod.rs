@@ -2,7 +2,7 @@
 //!
 //! **All members must run your program,** with the same port, rule and number of copies. Start the store before the node joins:
 //!
-//! ```no_run,standalone_crate
+//! ```no_run
 //! # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), Box<dyn std::error::Error>> {
 //! use std::time::Duration;
 //!

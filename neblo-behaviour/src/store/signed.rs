@@ -15,7 +15,7 @@ const PAYLOAD_TYPE: &[u8] = b"/neblo/store/record/1";
 
 /// The rule for [`SignedRecord`]s. A higher version replaces a lower one. Of two with one version, that with the greater data stays.
 ///
-/// ```no_run,standalone_crate
+/// ```no_run
 /// # async fn example(store: neblo_behaviour::store::Store) -> Result<(), Box<dyn std::error::Error>> {
 /// use libp2p::identity::Keypair;
 /// use neblo_behaviour::store::SignedRecord;

@@ -12,7 +12,7 @@ use crate::protocol::interface::{Failure, Hit, PublicationId, Purpose};
 /// Most programs ignore these events, because messages and streams arrive at the [`Handle`](super::Handle). Two of them help a node to
 /// restart quickly: store the peers of [`Known`](Self::Known) and the relays of [`FirstRelays`](Self::FirstRelays).
 ///
-/// ```no_run,standalone_crate
+/// ```no_run
 /// # async fn example(mut swarm: libp2p::Swarm<neblo_behaviour::Behaviour>) {
 /// use futures::StreamExt;
 /// use libp2p::swarm::SwarmEvent;

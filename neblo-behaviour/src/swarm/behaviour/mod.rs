@@ -89,7 +89,7 @@ use crate::protocol::{Config, Node};
 ///
 /// Create it with the swarm's key, and take its [`handle`](Self::handle) before the swarm moves into its task:
 ///
-/// ```no_run,standalone_crate
+/// ```no_run
 /// use libp2p::swarm::NetworkBehaviour;
 /// use libp2p::{identity::Keypair, ping};
 /// use neblo_behaviour::{Behaviour, Config, Handle};
