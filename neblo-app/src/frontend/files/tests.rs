@@ -154,7 +154,10 @@ fn a_new_folder_enters_an_open_network_only_by_choice() {
 
         // A refused code leaves an identity behind.
         let data = dir.path().join("node-0");
-        drop(crate::node::membership::prepare_to_accept(&data, "test", None, &Default::default()).unwrap());
+        drop(
+            crate::node::membership::prepare_to_accept(&data, "test", None, &crate::randomness::Randomness::System)
+                .unwrap(),
+        );
         assert!(data.join(crate::node::IDENTITY_FILE).exists());
         assert_eq!(unasked.clone().join().await.unwrap_err().code, Code::Usage);
 
