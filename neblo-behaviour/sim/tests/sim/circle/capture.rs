@@ -115,7 +115,8 @@ fn measure(false_nodes: usize, seeds: std::ops::Range<u64>) {
 
 #[test]
 fn an_attacker_with_12_nodes_counts_as_one() {
-    measure(12, all_seeds(4_200..4_208));
+    // An hour has only about twelve draws, so fewer hours can pass the limit by chance.
+    measure(12, all_seeds(4_200..4_220));
 }
 
 #[test]
