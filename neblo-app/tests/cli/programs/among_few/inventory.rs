@@ -58,7 +58,6 @@ const EXCEPTIONS: &str = "
 const MEMBERSHIP: &str = "
     neblo: new up open join stop service invite remove address recover
     app Files: found join join_circle invite remove leave
-    app Service: stop
     host Builder: start start_with
     host Host: join leave shutdown unsubscribe close close_code remove accept_addresses accept_addresses_of
     behaviour Handle: subscribe rejoin create_ring add_known_peers leave shutdown remove_code add_removal add_closing
@@ -69,7 +68,7 @@ const MEMBERSHIP: &str = "
 const LOCAL: &str = "
     neblo: status networks peers paths transfers verify tokens demo completions man
     app Files: handle
-    app Service: status paths publications stop_transfer cancel_transfer forget_transfers end_tunnels
+    app Service: status paths publications stop_transfer cancel_transfer forget_transfers
     client Node: find open open_with_token
     client Connection: accept_stream close is_resuming stats wait_until_closed
     client Listener: accept accept_stream
@@ -80,7 +79,7 @@ const LOCAL: &str = "
     host ActivityWatch: pause wait_for_change
     host Host: handle describe_circle find_code list_codes wait_until_stopped
     behaviour Handle: address status details states watch describe_circle list_outdated_peers relay_rate relayed_bytes clock clock_ahead
-    behaviour Handle: deadline with_deadline with_dial_pause with_resume_timeout allow_weak_anonymity refuse_weak_anonymity
+    behaviour Handle: deadline with_deadline with_asking_leaders with_dial_pause with_resume_timeout allow_weak_anonymity refuse_weak_anonymity
     behaviour Handle: catalogue resume_catalogue watch_listeners topic find_last_batch attach_post_storage
     behaviour Handle: prefer_relays avoid_first_relays incoming incoming_to
     behaviour Behaviour: handle
