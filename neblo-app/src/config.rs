@@ -230,7 +230,7 @@ pub struct Overrides {
     pub network: Option<String>,
     /// See [`Config::subgroup_size`].
     pub subgroup_size: Option<usize>,
-    /// See [`Paths::policy`].
+    /// See [`Paths::policy`](field@Paths::policy).
     pub path_policy: Option<Policy>,
 }
 
