@@ -519,6 +519,7 @@ test('the page starts a second circle, restarts, switches, leaves and quits', as
 
   await go(friend, 'Settings');
   await click(friend, 'Leave');
+  await friend.getByRole('group', { name: 'Leave' }).locator('button:focus').waitFor();
   await friend.keyboard.press('Escape');
   await friend.getByRole('group', { name: 'Leave' }).waitFor({ state: 'detached' });
   await click(friend, 'Leave');
