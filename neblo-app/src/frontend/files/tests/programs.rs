@@ -191,7 +191,8 @@ fn check_seeds(seeds: Range<u64>) {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_few_seeds_keep_the_contract_through_the_node() {
-    check_seeds(1..1 + USUAL_SEEDS as u64);
+    // In these seeds, a crash meets a call that waits.
+    check_seeds(4..4 + USUAL_SEEDS as u64);
 }
 
 #[test]
