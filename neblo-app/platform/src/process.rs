@@ -40,7 +40,7 @@ fn is_lasting(path: &Path) -> bool {
     !has_detour && !path.starts_with("/proc") && !path.starts_with("/dev/fd")
 }
 
-/// Runs this program anew in the same process, with these arguments and further variables. The first argument is the program's name.
+/// Restarts this program in the same process, with these arguments and extra environment variables. The first argument is the program's name.
 ///
 /// On Unix, it returns only after a failure. On Windows it does nothing, because other users cannot read a process's arguments there.
 pub fn replace_arguments(arguments: &[OsString], variables: &[(String, OsString)]) -> io::Result<()> {

@@ -63,7 +63,6 @@ impl Node {
         bootstrap: Option<&str>,
     ) -> anyhow::Result<Self> {
         fs::create_dir_all(dir)?;
-        // An earlier release, which some benchmarks run, would refuse the option `--open`.
         command.env("NEBLO_OPEN", "1");
         command.env_remove("NEBLO_DATA_DIR").args(["--json", "--network", "bench", "--data-dir"]).arg(dir);
         if let Some(bootstrap) = bootstrap {

@@ -410,7 +410,7 @@ async fn connections(State(service): State<Service>) -> Json<Vec<KeptConnection>
     Json(service.tunnels.list_kept())
 }
 
-/// The page names the user of its browser. That is another one than the node's if the node runs in a container.
+/// The page passes on which user runs the browser. If the node runs in a container, that is not the node's own user.
 async fn keep_connected(
     State(service): State<Service>,
     browser: Option<axum::Extension<Owner>>,

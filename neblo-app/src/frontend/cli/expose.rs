@@ -42,7 +42,7 @@ pub(super) struct Expose {
     /// Go on among fewer than 4 people, which hides little, unless somebody new joins
     #[arg(long)]
     allow_weak: bool,
-    /// What pauses while fewer than 4 people are online; this setting is saved [default: auto]
+    /// What to pause while fewer than 4 people are online; this setting is saved [default: auto]
     #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "new-callers")]
     #[arg(conflicts_with = "allow_weak")]
     pause: Option<Pause>,

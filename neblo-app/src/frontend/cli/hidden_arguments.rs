@@ -16,7 +16,7 @@ const PUBLIC_OPTIONS: [&str; 2] = ["--data-dir", "--network"];
 /// Number of hex digits in a root.
 const ROOT_DIGITS: usize = 64;
 
-/// Returns the arguments as the user has typed them. Call it before any thread starts, because the program may begin anew.
+/// Returns the arguments as the user typed them. Call it before any thread starts, because it may restart the program.
 pub(super) fn take_arguments(command: &clap::Command) -> Result<Vec<OsString>, Problem> {
     let shown: Vec<_> = std::env::args_os().collect();
     let typed: Vec<_> = shown.iter().enumerate().map(|(index, argument)| restore(index, argument)).collect();

@@ -105,7 +105,8 @@ impl Options {
         self
     }
 
-    /// Goes on among fewer than four people, whoever they are. So few can tell who does what, so use this for tests and what need not hide.
+    /// Lets calls go on with fewer than four people online, whoever they are. They can then tell who does what, so use this only in tests
+    /// or when you need no anonymity.
     #[must_use]
     pub fn with_weak_anonymity(mut self, allow: bool) -> Self {
         self.allow_weak = allow;

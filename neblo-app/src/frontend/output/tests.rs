@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use super::Output;
 
-/// What a command has printed so far, without the line break after each text.
+/// A command's output so far, without trailing line breaks.
 #[derive(Debug, Default)]
 pub(crate) struct Transcript {
     pub(crate) stdout: Mutex<Vec<String>>,

@@ -41,7 +41,7 @@ fn play(seed: u64) -> Vec<String> {
 fn a_seed_repeats_the_keys_and_delays_of_whole_nodes() {
     let first = play(1);
     assert_eq!(play(1), first);
-    // That variable replaces both seeds.
+    // `NEBLO_SEED` overrides both seeds, so the runs would be equal.
     if std::env::var_os("NEBLO_SEED").is_none() {
         first.iter().zip(play(2)).for_each(|(one, other)| assert_ne!(*one, other));
     }
