@@ -27,7 +27,7 @@ use serde_json::Value;
 pub(crate) use self::download::{Download, Gap};
 pub(crate) use self::nested_dir::NestedDir;
 #[allow(unused_imports, reason = "each test uses a part of it")]
-pub(crate) use self::values::{Finished, bytes};
+pub(crate) use self::values::{Finished, bytes, is_member, pick_ends, subgroup};
 
 /// Time after which a step of a test hangs. It says nothing about speed.
 pub(crate) const HANG_LIMIT: Duration = Duration::from_secs(120);
@@ -362,23 +362,6 @@ pub(crate) fn is_one_ring(statuses: &[&Value]) -> bool {
     ranges.sort();
     let before = ranges.iter().cycle().skip(ranges.len() - 1);
     ranges.iter().zip(before).all(|((address, after), (before, _))| address.is_some() && after == before)
-}
-
-/// The id of the node's subgroup.
-pub(crate) fn subgroup(status: &Value) -> &str {
-    status["subgroup"]["id"].as_str().unwrap_or_default()
-}
-
-/// Whether the node is an ordinary member of a subgroup.
-pub(crate) fn is_member(status: &Value) -> bool {
-    status["subgroup"]["role"] == "member"
-}
-
-/// Picks a publisher, and a requester from another subgroup. Neither is a leader.
-pub(crate) fn pick_ends(statuses: &[Value]) -> (usize, usize) {
-    let publisher = statuses.iter().position(is_member).expect("a member");
-    let is_elsewhere = |other: &Value| is_member(other) && subgroup(other) != subgroup(&statuses[publisher]);
-    (publisher, statuses.iter().position(is_elsewhere).expect("a member of another subgroup"))
 }
 
 /// A running command. Dropping it kills the process.

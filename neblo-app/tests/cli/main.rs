@@ -7,14 +7,11 @@
 
 mod alone;
 mod background;
-mod catalogue;
-mod circles;
 mod crashes;
 mod damage;
 mod defaults;
 mod failures;
 mod following;
-mod friends;
 mod getting;
 mod harness;
 mod invitations;
@@ -23,7 +20,6 @@ mod keepers;
 mod kills;
 mod losses;
 mod page;
-mod paper;
 mod photos;
 mod presence;
 mod programs;

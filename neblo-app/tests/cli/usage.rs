@@ -270,3 +270,10 @@ fn hints_lead_to_a_circle_and_an_open_network_says_that_it_is_open() {
         assert!(!said.contains("people") && !said.contains("person"), "{said}");
     }
 }
+
+#[test]
+fn an_unknown_path_policy_is_refused() {
+    let ran = neblo().args(["up", "--path-policy", "tor"]).output().unwrap();
+    assert_eq!(ran.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&ran.stderr).contains("hardened"));
+}

@@ -10,7 +10,6 @@ use crate::{
     frontend::output::Output,
     node::membership::prepare_to_accept,
     problem::{Code, NextStep, NodeProblem, Problem},
-    randomness::Randomness,
 };
 
 /// Saves a pasted text in the data directory. Its user has agreed to its path policy.
@@ -21,7 +20,7 @@ pub(super) fn accept(data_dir: &Path, pasted: &Pasted, same_network: bool, out: 
         Pasted::Recovery(text) => text.network().secret,
         Pasted::Addresses(_) => None,
     };
-    let builder = prepare_to_accept(data_dir, network, secret, &Randomness::System)?;
+    let builder = prepare_to_accept(data_dir, network, secret, &super::background::choose_randomness(data_dir))?;
     let accepted = match pasted {
         Pasted::Invitation(code) => builder.allow_paper_policy(true).allow_merge(same_network).accept(code),
         Pasted::Addresses(message) => builder.accept_addresses(message),

@@ -10,6 +10,8 @@ use neblo_platform::{process, signals::end_with_input};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+#[cfg(all(test, unix))]
+use super::tests::stories::harness::Computer;
 use super::{
     Env,
     crash::Crash,
@@ -22,6 +24,7 @@ use crate::{
     config::Overrides,
     frontend::api::Client,
     problem::{Code, Problem},
+    randomness::Randomness,
     storage::own_files,
 };
 
@@ -57,14 +60,7 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
         return Ok(());
     }
     let log_path = data_dir.join(LOG_FILE);
-    let failed = |error: std::io::Error| Problem::failed(format!("cannot start the node in the background: {error}"));
-    let (log, begins) = open_log(&log_path).map_err(|error| own_files::explain(data_dir, &log_path, &error))?;
-    let mut command = Command::new(process::find_program().map_err(failed)?);
-    command.args(args).env(SUPERVISES, data_dir).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
-    let mut supervisor = process::start_detached(&mut command).map_err(failed)?;
-    let pid = read_process_id(&mut supervisor);
-    wait_for_start(&mut supervisor, data_dir, begins, pid.as_ref().ok().copied()).await?;
-    let started = Started { pid: pid.map_err(failed)?, data_dir: data_dir.to_owned(), log: log_path };
+    let started = Started { pid: start_process(data_dir, args).await?, data_dir: data_dir.to_owned(), log: log_path };
     env.out.data(&started, |started| {
         format!(
             "your node runs in the background; its messages go to {}\n`{}` shows how it is doing, `{}` ends it",
@@ -75,6 +71,33 @@ pub(super) async fn start(env: &Env, data_dir: &Path, args: impl IntoIterator<It
     });
     env.warn_if_open(&Client::new(data_dir)).await;
     Ok(())
+}
+
+/// Returns the process id of the node.
+async fn start_process(data_dir: &Path, args: impl IntoIterator<Item = OsString>) -> Result<u32, Problem> {
+    #[cfg(all(test, unix))]
+    if let Some(starting) = Computer::find(data_dir).map(Computer::start_node) {
+        return starting.await.expect("the start does not panic").map(|_| std::process::id());
+    }
+    let log_path = data_dir.join(LOG_FILE);
+    let failed = |error: std::io::Error| Problem::failed(format!("cannot start the node in the background: {error}"));
+    let (log, begins) = open_log(&log_path).map_err(|error| own_files::explain(data_dir, &log_path, &error))?;
+    let mut command = Command::new(process::find_program().map_err(failed)?);
+    command.args(args).env(SUPERVISES, data_dir).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
+    let mut supervisor = process::start_detached(&mut command).map_err(failed)?;
+    let pid = read_process_id(&mut supervisor);
+    wait_for_start(&mut supervisor, data_dir, begins, pid.as_ref().ok().copied()).await?;
+    pid.map_err(failed)
+}
+
+/// Returns the source of the keys that a command draws for a data directory.
+#[cfg_attr(not(all(test, unix)), expect(unused_variables, reason = "only stories have a seed"))]
+pub(super) fn choose_randomness(data_dir: &Path) -> Randomness {
+    #[cfg(all(test, unix))]
+    if let Some(computer) = Computer::find(data_dir) {
+        return computer.draw_randomness();
+    }
+    Randomness::System
 }
 
 /// Reads the process id of the node, which its supervisor prints at once.

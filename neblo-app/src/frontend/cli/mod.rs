@@ -433,7 +433,7 @@ pub fn command() -> clap::Command {
 #[cfg(test)]
 mod tests {
     #[cfg(unix)]
-    mod stories;
+    pub(super) mod stories;
 
     use super::*;
 

@@ -20,7 +20,6 @@ use crate::{
     },
     node::membership::{found_circle, was_used},
     problem::Problem,
-    randomness::Randomness,
 };
 
 /// Time for the router to answer before the command prints a code. Most do so at once, or never. UPnP follows 3.5 s of silence.
@@ -64,7 +63,7 @@ impl New {
         // Reports errors in the settings before anything is written.
         Config::load(&data_dir, Overrides::default())?;
         claim(&data_dir, name)?;
-        found_circle(&data_dir, &title, &Randomness::System)?;
+        found_circle(&data_dir, &title, &background::choose_randomness(&data_dir))?;
         self.reach.save(&data_dir)?;
         if self.reach.meet_through_ipfs {
             save_meeting(env, &data_dir)?;

@@ -35,3 +35,20 @@ pub(crate) fn bytes(len: usize, seed: u32) -> Vec<u8> {
     blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
     bytes
 }
+
+/// The id of the node's subgroup.
+pub(crate) fn subgroup(status: &Value) -> &str {
+    status["subgroup"]["id"].as_str().unwrap_or_default()
+}
+
+/// Whether the node is an ordinary member of a subgroup.
+pub(crate) fn is_member(status: &Value) -> bool {
+    status["subgroup"]["role"] == "member"
+}
+
+/// Picks a publisher, and a requester from another subgroup. Neither is a leader.
+pub(crate) fn pick_ends(statuses: &[Value]) -> (usize, usize) {
+    let publisher = statuses.iter().position(is_member).expect("a member");
+    let is_elsewhere = |other: &Value| is_member(other) && subgroup(other) != subgroup(&statuses[publisher]);
+    (publisher, statuses.iter().position(is_elsewhere).expect("a member of another subgroup"))
+}

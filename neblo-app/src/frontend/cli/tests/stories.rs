@@ -4,9 +4,12 @@
 
 mod catalogue;
 mod choices;
+mod circles;
 mod endings;
 mod fetched;
 mod following;
-mod harness;
+mod friends;
+pub(crate) mod harness;
 mod keepers;
+mod paper;
 mod seeds;

@@ -1,11 +1,11 @@
-//! Tests what the catalogue shows after a restart.
+//! Users look around and search at home, also after a restart, and no other node learns what they want.
 
 use std::fs;
 use std::time::Duration;
 
 use serde_json::Value;
 
-use super::harness::{Net, Node, wait_until};
+use super::harness::{Net, Node, bytes, pick_ends, wait_until};
 
 const SOON: Duration = Duration::from_secs(90);
 const CONFIG: &str = "join_cost = 0\n[paths]\nreturn_within = 0\n";
@@ -32,7 +32,7 @@ fn list_names(hits: &[Value]) -> Vec<&str> {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn only_its_link_finds_an_unlisted_file_also_after_a_restart_or_a_change() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let (letter, listed, got) = (net.path("letter.txt"), net.path("menu.txt"), net.path("got.txt"));
     fs::write(&letter, "for your eyes").unwrap();
@@ -66,7 +66,7 @@ fn only_its_link_finds_an_unlisted_file_also_after_a_restart_or_a_change() {
 
 #[test]
 fn a_large_catalogue_is_saved_and_corrected_after_a_restart() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let (folder, later) = (net.path("archive"), net.path("later.txt"));
     fs::create_dir(&folder).unwrap();
@@ -83,4 +83,52 @@ fn a_large_catalogue_is_saved_and_corrected_after_a_restart() {
     wait_until(SOON, "the catalogue is up to date", || {
         (list_names(&net.nodes[2].run(&["search", "--json", "--allow-weak"]).json()) == ["later.txt"]).then_some(())
     });
+}
+
+#[test]
+#[ignore = "runs in .ci/long-tests"]
+fn a_friend_browses_finds_a_file_inside_a_folder_and_gets_it_without_any_lookup() {
+    let net = Net::with_config(10, 5, CONFIG);
+    let (publisher, requester) = pick_ends(&net.wait_ready(SOON));
+    let (publisher, requester) = (&net.nodes[publisher], &net.nodes[requester]);
+    let (folder, film) = (net.path("Trips"), net.path("Telephoto.mp4"));
+    fs::create_dir_all(folder.join("coast")).unwrap();
+    (0..900).for_each(|nth| fs::write(folder.join(format!("coast/IMG_{nth:04}.jpg")), bytes(48, nth)).unwrap());
+    fs::write(&film, bytes(100_000, 1)).unwrap();
+    publisher.publish(&film, &[]);
+    publisher.publish(&folder, &[]);
+
+    let all = wait_for_hits(requester, &["browse"], 2);
+    assert_eq!(list_names(&all), ["Trips", "Telephoto.mp4"]);
+    assert_eq!(list_names(&wait_for_hits(requester, &["browse", "--by", "size"], 2)), ["Telephoto.mp4", "Trips"]);
+    assert_eq!(list_names(&wait_for_hits(requester, &["browse", "--kind", "video"], 1)), ["Telephoto.mp4"]);
+    assert_eq!(list_names(&wait_for_hits(requester, &["search", "photo"], 1)), ["Telephoto.mp4"]);
+    let shown = wait_until(SOON, "all files are listed", || {
+        Some(requester.run(&["browse", "--allow-weak"]).stdout).filter(|shown| shown.contains("and 897 more"))
+    });
+    assert!(shown.contains("coast/IMG_0000.jpg"), "{shown}");
+    assert_eq!(publisher.status()["publications"], 2);
+
+    let hit = wait_for_hits(requester, &["search", "g_0877"], 1).remove(0);
+    assert_eq!(
+        (&hit["name"], &hit["inside"], &hit["size"]),
+        (&"IMG_0877.jpg".into(), &"Trips/coast".into(), &48.into())
+    );
+    let one = net.path("one.jpg");
+    requester.run(&["get", hit["link"].as_str().unwrap(), "--allow-weak", "-o", one.to_str().unwrap()]).expect(0);
+    assert_eq!(fs::read(one).unwrap(), bytes(48, 877));
+    // A mail program has broken the link right after the folder's slash.
+    let wrapped = net.path("wrapped.jpg");
+    let link = hit["link"].as_str().unwrap().replace("/coast/", "/\n> coast/");
+    let mail = format!("> See {link}, the best one.");
+    requester.run(&["get", &mail, "--allow-weak", "-o", wrapped.to_str().unwrap()]).expect(0);
+    assert_eq!(fs::read(wrapped).unwrap(), bytes(48, 877));
+    requester.run(&["search", "nothing like it", "--allow-weak"]).expect(4);
+    assert_eq!(requester.status()["counters"]["swarm_lookups"], 0);
+
+    fs::write(folder.join("coast/IMG_0001.jpg"), "edited a moment ago").unwrap();
+    let changed = publisher.run(&["publish", "--changed", "--allow-weak", "--json"]).expect(0).json().remove(0);
+    assert_ne!(changed["link"], all[0]["link"]);
+    publisher.run(&["unpublish", changed["link"].as_str().unwrap()]).expect(0);
+    wait_for_hits(requester, &["search", "img"], 0);
 }

@@ -48,7 +48,7 @@ fn a_path_stays_unlisted_until_its_user_lists_it() {
 
 #[test]
 fn a_cleaned_copy_knows_its_original() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let (album, photo) =
         (net.path("album"), Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files/place.jpg"));
@@ -91,7 +91,7 @@ fn unpublishing_right_after_a_start_takes_a_folder_out_of_the_circles_list() {
     fs::create_dir(&folder).unwrap();
     // With more people, another one would take over as leader while Ann is away.
     let ann = Node::found(&ann, CONFIG);
-    let mut publisher = ann.invite(&ben, CONFIG);
+    let publisher = ann.invite(&ben, CONFIG);
     wait_until(SOON, "both are ready", || {
         [&ann, &publisher].iter().all(|it| it.status()["ready"] == true).then_some(())
     });

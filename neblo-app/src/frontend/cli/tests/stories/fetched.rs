@@ -22,7 +22,7 @@ fn share(node: &Node, folder: &Path, options: &[&str]) -> Vec<String> {
 
 #[test]
 fn downloads_stay_out_of_shared_folders_in_both_orders() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     for file in ["ann/clinic/1.txt", "ann/trip/1.txt", "ann/letter.txt", "ann/documents/2.txt", "ben/documents/own.txt"]
     {

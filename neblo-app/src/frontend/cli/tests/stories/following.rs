@@ -90,7 +90,7 @@ fn wait_for(path: &Path, content: impl AsRef<[u8]>) {
 
 #[test]
 fn the_node_follows_by_itself_and_keeps_the_edits_of_its_user() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let (theirs, home, menu) = (net.path("trip"), net.path("home"), net.path("menu.txt"));
     let mine = home.join("trip");
@@ -145,7 +145,7 @@ fn the_node_follows_by_itself_and_keeps_the_edits_of_its_user() {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_deleted_file_stays_away_until_its_user_asks_for_it() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let [theirs, home, moved] = ["films", "home", "moved"].map(|name| net.path(name));
     [&theirs, &home].iter().for_each(|new| fs::create_dir(new).unwrap());

@@ -1,6 +1,7 @@
 //! Starts nodes and commands on the test kit. It has the same calls as the harness of `tests/cli`, but all times are virtual.
 
 mod command;
+mod computer;
 mod kit;
 #[path = "../../../../../tests/cli/harness/nested_dir.rs"]
 mod nested_dir;
@@ -11,12 +12,15 @@ mod values;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
+use serde_json::Value;
+
 pub(super) use self::command::{Download, Running};
+pub(crate) use self::computer::Computer;
 pub(super) use self::kit::Kit;
 use self::kit::on_kit;
 pub(super) use self::nested_dir::NestedDir;
 pub(super) use self::node::Node;
-pub(super) use self::values::{Finished, bytes};
+pub(super) use self::values::{Finished, bytes, is_member, pick_ends};
 use crate::config::Overrides;
 
 /// Time for a step whose story names none.
@@ -36,22 +40,26 @@ impl Net {
     /// Starts nodes with this config file.
     pub(super) fn with_config(count: usize, subgroup_size: usize, config: &str) -> Self {
         let mut net = Self { nodes: Vec::new(), _kit: Kit::start(), dir: NestedDir::create() };
+        let mut bootstrap = Vec::new();
         for number in 0..count {
             let options = Overrides {
                 network: Some("test".to_owned()),
                 subgroup_size: Some(subgroup_size),
-                bootstrap: net.nodes.first().map(|first| first.addresses.clone()).unwrap_or_default(),
+                bootstrap: bootstrap.clone(),
                 ..Overrides::default()
             };
-            let mut node = Node::create(&net.path(&format!("n{number}")), config, options);
-            node.start();
+            let node = Node::create_with(&net.path(&format!("n{number}")), config, options);
+            let addresses = node.start();
+            if number == 0 {
+                bootstrap = addresses;
+            }
             net.nodes.push(node);
         }
         net
     }
 
     /// Restarts a node that has ended.
-    pub(super) fn restart(&mut self, number: usize) {
+    pub(super) fn restart(&self, number: usize) {
         self.nodes[number].start();
     }
 
@@ -60,20 +68,22 @@ impl Net {
         self.dir.path().join(name)
     }
 
+    /// Waits until all nodes are ready, and returns their statuses.
     #[track_caller]
-    pub(super) fn wait_ready(&self, within: Duration) {
-        let is_ready = |node: &Node| node.status()["ready"] == true;
-        wait_until(within, "all nodes are ready", || self.nodes.iter().all(is_ready).then_some(()));
+    pub(super) fn wait_ready(&self, within: Duration) -> Vec<Value> {
+        wait_until(within, "all nodes are ready", || {
+            self.nodes.iter().map(|node| Some(node.status()).filter(|status| status["ready"] == true)).collect()
+        })
     }
 }
 
 /// Returns the virtual time since 1970.
 pub(super) fn now() -> Duration {
-    on_kit(async |world| world.net.clock().system_time().duration_since(UNIX_EPOCH).unwrap())
+    on_kit(async |net| net.clock().system_time().duration_since(UNIX_EPOCH).unwrap())
 }
 
 fn advance(time: Duration) {
-    on_kit(async move |world| world.net.advance(time).await);
+    on_kit(async move |net| net.advance(time).await);
 }
 
 /// Repeats `ask` until it returns a value.

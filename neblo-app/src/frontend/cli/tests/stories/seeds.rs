@@ -18,7 +18,7 @@ fn play(seed: u64) -> Vec<String> {
     let wait_ready =
         |nodes: &[Node]| nodes.iter().for_each(|node| drop(node.run(&["status", "--wait-ready"]).expect(0)));
     wait_ready(&nodes);
-    let mut history: Vec<_> = nodes.iter().map(|node| node.addresses[0].to_string()).collect();
+    let mut history: Vec<_> = nodes.iter().map(|node| node.status()["peer_id"].to_string()).collect();
     history.push(nodes[3].run(&["invite"]).expect(0).stdout);
 
     let file = dir.path().join("notes.txt");
@@ -27,8 +27,8 @@ fn play(seed: u64) -> Vec<String> {
     history.push(link.clone());
 
     // The circle loses the row, so it returns after a random time.
-    nodes.iter_mut().for_each(Node::kill);
-    nodes.iter_mut().for_each(Node::start);
+    nodes.iter().for_each(Node::kill);
+    nodes.iter().for_each(|node| drop(node.start()));
     wait_ready(&nodes);
     let is_offered = || nodes[0].run(&["list", "--json"]).expect(0).json()[0]["state"] == "offered";
     wait_until(SOON, "the row returns", || is_offered().then_some(()));

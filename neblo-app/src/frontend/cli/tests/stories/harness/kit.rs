@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use neblo_platform::signals::Signals;
-use neblo_testing::{Machine, Testnet};
+use neblo_testing::Testnet;
 use tokio::task::LocalSet;
 
+use super::Computer;
 use crate::{problem::Code, tasks};
 
 /// Virtual time jumps to the next timer even if a socket has bytes. So each step through a node's socket takes up to this long.
@@ -17,13 +18,7 @@ const SOCKET_DELAY: Duration = Duration::from_millis(5);
 /// The stack of a program's main thread, on which the commands usually run.
 const STACK_SIZE: usize = 8 << 20;
 
-/// The network of a story.
-pub(super) struct World {
-    pub(super) net: Testnet,
-    pub(super) machines: Vec<Machine>,
-}
-
-type Step = Box<dyn for<'a> FnOnce(&'a mut World) -> LocalBoxFuture<'a, ()> + Send>;
+type Step = Box<dyn for<'a> FnOnce(&'a Testnet) -> LocalBoxFuture<'a, ()> + Send>;
 
 thread_local! {
     /// Leads to the kit of this thread's story.
@@ -66,21 +61,21 @@ async fn take_steps(net: Testnet, steps: &mpsc::Receiver<Step>) {
             clock.sleep(SOCKET_DELAY).await;
         }
     });
-    let mut world = World { net, machines: Vec::new() };
     let taking = async {
         // Blocking here stops all nodes, and the clock.
         for step in steps {
-            step(&mut world).await;
+            step(&net).await;
         }
+        Computer::remove_all();
     };
     LocalSet::new().run_until(taking).await;
 }
 
 /// Runs one step on the kit, and waits for its result.
 #[track_caller]
-pub(super) fn on_kit<T: Send + 'static>(step: impl AsyncFnOnce(&mut World) -> T + Send + 'static) -> T {
+pub(super) fn on_kit<T: Send + 'static>(step: impl AsyncFnOnce(&Testnet) -> T + Send + 'static) -> T {
     let (sender, result) = mpsc::sync_channel(1);
-    let step: Step = Box::new(|world| Box::pin(async move { sender.send(step(world).await).unwrap() }));
+    let step: Step = Box::new(|net| Box::pin(async move { sender.send(step(net).await).unwrap() }));
     STEPS.with_borrow(|steps| steps.as_ref().expect("the story has a kit").send(step)).expect("the kit runs");
     result.recv().expect("the step does not panic")
 }

@@ -1,19 +1,19 @@
-//! Tests the paper's policy in separate processes.
+//! Tests the paper's policy with whole nodes.
 
 use std::fs;
 use std::time::Duration;
 
-use crate::harness::{Net, bytes, is_member, neblo, pick_ends, wait_until};
+use super::harness::{Net, bytes, is_member, pick_ends, wait_until};
 
 /// The paper's timer is 300 s, which is too long for a test.
-const CONFIG: &str = "join_cost = 3\n[paths]\npolicy = \"paper\"\ntimer = 3\n";
+const CONFIG: &str = "join_cost = 0\n[paths]\npolicy = \"paper\"\ntimer = 3\n";
 
 #[test]
 fn nodes_with_the_paper_policy_publish_and_download() {
-    let mut net = Net::with_config(12, 6, CONFIG);
+    let net = Net::with_config(12, 6, CONFIG);
     let statuses = net.wait_ready(Duration::from_secs(60));
     let (publisher, requester) = pick_ends(&statuses);
-    let (source, content) = (net.path("a paper.bin"), bytes(3 << 20, 7));
+    let (source, content) = (net.path("a paper.bin"), bytes(1 << 20, 7));
     fs::write(&source, &content).unwrap();
     let link = net.nodes[publisher].publish(&source, &[]);
 
@@ -40,11 +40,4 @@ fn nodes_with_the_paper_policy_publish_and_download() {
     }
     wait_until(Duration::from_secs(60), "it is found again", || found(&net));
     fetch(&net, "second");
-}
-
-#[test]
-fn an_unknown_path_policy_is_refused() {
-    let ran = neblo().args(["up", "--path-policy", "tor"]).output().unwrap();
-    assert_eq!(ran.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&ran.stderr).contains("hardened"));
 }

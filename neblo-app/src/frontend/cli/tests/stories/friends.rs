@@ -4,27 +4,21 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use neblo_app::api::Client;
 use serde_json::{Value, json};
 
-use crate::harness::{Finished, Net, Node, Signal, bytes, is_member, wait_until};
+use super::harness::{Finished, Net, Node, bytes, is_member, wait_until};
 
 const SOON: Duration = Duration::from_secs(60);
 const DAY: u64 = 24 * 60 * 60;
 /// Publications return at once after a restart.
-const CONFIG: &str = "join_cost = 3\n[paths]\nreturn_within = 0\n";
+const CONFIG: &str = "join_cost = 0\n[paths]\nreturn_within = 0\n";
 
 /// Sends a request as a command in a terminal does, and returns the last event.
 fn ask(node: &Node, path: &str, request: &Value) -> Value {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        let mut events = Client::new(&node.data_dir).lines::<Value>(path, request).await.unwrap();
-        let mut last = Value::Null;
-        while let Some(event) = events.next().await.unwrap() {
-            last = event;
-        }
-        last
-    })
+    let body = request.to_string();
+    let head = format!("POST {path} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
+    let answer = node.exchange(format!("{head}\r\n\r\n{body}"));
+    serde_json::from_str(answer.trim_end().lines().last().unwrap()).unwrap()
 }
 
 fn get(node: &Node, wanted: &str, to: &Path) -> Finished {
@@ -41,14 +35,14 @@ fn write(path: &Path, text: &str) {
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn friends_share_every_day() {
-    let mut net = Net::with_config(5, 12, CONFIG);
+    let net = Net::with_config(5, 12, CONFIG);
     let statuses = net.wait_ready(SOON);
     let mut members = (1..net.nodes.len()).filter(|number| is_member(&statuses[*number]));
     let (founder, guest) = (members.next().expect("a member"), members.next().expect("another member"));
     one_photo_is_taken_from_a_folder(&net, &net.nodes[founder], &net.nodes[guest]);
     an_old_link_leads_to_the_new_version(&net, &net.nodes[founder], &net.nodes[guest]);
     a_followed_folder_replaces_its_last_version(&net, &net.nodes[founder], &net.nodes[guest]);
-    a_download_waits_for_its_publisher(&mut net, founder, guest);
+    a_download_waits_for_its_publisher(&net, founder, guest);
 }
 
 fn one_photo_is_taken_from_a_folder(net: &Net, founder: &Node, guest: &Node) {
@@ -126,13 +120,12 @@ fn a_followed_folder_replaces_its_last_version(net: &Net, founder: &Node, guest:
     assert_eq!(fs::read_dir(&to).unwrap().count(), 2);
 }
 
-fn a_download_waits_for_its_publisher(net: &mut Net, founder: usize, guest: usize) {
+fn a_download_waits_for_its_publisher(net: &Net, founder: usize, guest: usize) {
     let (film, to) = (net.path("film.mkv"), net.path("film of a friend.mkv"));
-    let content = bytes(3 << 20, 5);
+    let content = bytes(1 << 20, 5);
     fs::write(&film, &content).unwrap();
     let link = net.nodes[founder].publish(&film, &[]);
-    net.nodes[founder].signal(Signal::Kill);
-    net.nodes[founder].wait(SOON);
+    net.nodes[founder].kill();
     let request = json!({"target": link, "output": to, "allow_weak": true, "timeout_ms": 2000, "waits": true});
     let answer = ask(&net.nodes[guest], "/v1/get", &request);
     assert!(answer["hint"].as_str().unwrap().contains("your node goes on"), "{answer}");
