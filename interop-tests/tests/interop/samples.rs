@@ -205,6 +205,7 @@ pub(crate) fn with_more() -> Vec<(&'static str, Frame<PeerId>)> {
     let addresses = contact(1).addresses;
     vec![
         ("hello-on-a-circuit", Frame::Hello(Hello { addresses, clock: Some(1_800_000_000), ..hello() })),
+        ("hello-with-homes", Frame::Hello(Hello { homes: List::chop(vec![blob(&[203, 0, 113, 7])]), ..hello() })),
         (
             "path-open-counted",
             Frame::Path(PathMessage::Open(Open { id: 77, subgroup: place(0xaa), resume: [6; 16], left: Some(3) })),

@@ -83,7 +83,7 @@ impl From<neblo_host::Error> for NodeProblem {
                 problem(Code::Unreachable).advise("check the network connection of this machine, then invite again")
             }
             Error::NotFounder | Error::ChainTooLong => usage.advise("ask the founder for a code"),
-            Error::TooManyCodes => usage.advise("send one of them again, or let a friend invite"),
+            Error::TooManyCodes => usage.advise("let another member invite"),
             Error::NoFounderKey => usage.advise("you need none: a new code replaces your computer"),
             Error::NewIdentity => problem(Code::Failed).next(NextStep::RestoreIdentity),
             Error::NoMember => usage.advise("its code was taken back or closed; ask another friend"),

@@ -66,8 +66,8 @@ pub enum Error {
     /// Only the founder makes codes that count as people of their own.
     #[error("those whom you invite count as one person with you")]
     NotFounder,
-    /// The node has made 10,000 codes.
-    #[error("this node has made too many codes")]
+    /// The circle could not close a further code of this node. The founder makes 512 at most, and a friend 32.
+    #[error("this node has made as many codes as its circle can close: 512 for the founder, and 32 for a friend")]
     TooManyCodes,
     /// The chain of invitations cannot grow.
     #[error("you cannot invite: {MAX_STEPS} invitations lie between the founder and you")]

@@ -5,16 +5,13 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey};
-use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
+use neblo_behaviour::swarm::circle::{self, Chain, Closing, CodeKey};
 
 use super::{Circle, is_title, peers::choose_invited_peers};
 use crate::address::Reach;
 use crate::code::Pass;
 use crate::membership::SavedCode;
 use crate::{code::JoinCode, error::Error, host::Host};
-
-/// Most codes of one node. It must remember each one, or it could not take it back.
-const MAX_CODES: usize = 10_000;
 
 /// Whom a code of a circle is for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -133,7 +130,9 @@ impl Host {
         if !is_founders && people.is_some_and(|people| people > 0) {
             return Err(Error::NotFounder);
         }
-        if own.codes.len() >= MAX_CODES {
+        // A code that cannot be closed would let anybody in for good.
+        let most_codes = if is_founders { Closing::MAX_OF_FOUNDER } else { Closing::MAX_OF_FRIEND };
+        if own.codes.len() >= most_codes {
             return Err(Error::TooManyCodes);
         }
         let invite = circle::invite_with_secret(&key, &chain, people.unwrap_or(1), self.random_bytes());

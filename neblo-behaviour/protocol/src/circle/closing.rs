@@ -78,6 +78,11 @@ record! {
 pub struct Closing(pub(crate) Vec<ClosingRecord>);
 
 impl Closing {
+    /// Most codes whose closings the members keep for the founder. A closing without a time gets a second record.
+    pub const MAX_OF_FOUNDER: usize = MAX_BY_FOUNDER / 2;
+    /// The same for all members behind one of the founder's codes.
+    pub const MAX_OF_FRIEND: usize = MAX_PER_CODE / 2;
+
     /// Closes a code that the member at the end of `inviter` has made. The identities `members` stay. `unix` is the present time.
     pub fn sign<P: Peer>(keys: &dyn Keys<P>, inviter: &Chain, code: CodeKey, members: &[Vec<u8>], unix: u64) -> Self {
         let members: Vec<_> = members.iter().cloned().filter_map(Blob::new).collect();

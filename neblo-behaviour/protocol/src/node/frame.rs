@@ -7,7 +7,9 @@ use bytes::Bytes;
 use crate::catalogue::CompareHeads;
 use crate::catalogue_rpc::CatalogueMessage;
 use crate::circle::{ClosingMessage, SizeLimit};
-use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces};
+use crate::codec::{
+    Blob, List, Pieces, WireError, choice, encoded_len, from_bytes, from_shared, record, to_bytes, to_pieces,
+};
 use crate::connectivity::ConnectivityReport;
 use crate::context::{Addresses, Peer};
 use crate::directory::DirectoryMessage;
@@ -44,6 +46,8 @@ record! {
         9 => sent: Option<u64>,
         /// The last eight bytes of the receiver's peer id, as the connection has proved it. A receiver with another key learns that so.
         10 => receiver: Option<[u8; 8]>,
+        /// The sender's public IPv4 hosts and IPv6 networks. It includes them only on a circuit, so that housemates recognise each other.
+        11 => homes: List<Blob<8>, 4>,
     }
 }
 

@@ -157,7 +157,8 @@ impl<P: Peer> Node<P> {
 
     /// Returns whether enough people have shown a key. If not, it asks some.
     ///
-    /// If this node reaches fewer than two other people, all of them must show it. It judges again when more come.
+    /// If this node reaches only one other person, that one must show it. It judges again when more come.
+    /// Reaching nobody suffices only below four people. A leader could otherwise list just those who are away.
     fn check_witnesses(&mut self, step: &mut Step<'_, P>, subgroup: OverlayAddr, state: &mut LeaderKey<P>) -> bool {
         let people = self.paths.people();
         if state.count_witnesses(people) >= WITNESSES {
@@ -171,13 +172,25 @@ impl<P: Peer> Node<P> {
         for member in &candidates {
             state.add_witness(people, member.peer);
         }
-        candidates.retain(|member| !state.unreachable.contains(&member.peer) && !self.paths.is_obstructed(member.peer));
+        let needs_witness = people.count(candidates.iter().map(|member| member.peer)) >= WITNESSES;
+        if needs_witness
+            && state.witnesses.is_empty()
+            && candidates.iter().all(|member| self.is_out_of_reach(state, member))
+        {
+            self.ask_for_roots(step, subgroup, state, candidates);
+            return false;
+        }
+        candidates.retain(|member| !self.is_out_of_reach(state, member));
         candidates.retain(|member| is_further_person(people, &state.witnesses, member.peer));
         if state.count_witnesses(people) >= WITNESSES || candidates.is_empty() {
             return true;
         }
         self.ask_for_roots(step, subgroup, state, candidates);
         false
+    }
+
+    fn is_out_of_reach(&self, state: &LeaderKey<P>, member: &Contact<P>) -> bool {
+        state.unreachable.contains(&member.peer) || self.paths.is_obstructed(member.peer)
     }
 
     /// Asks as many people in each round as are missing. Members take turns, and those that need no dial come first.

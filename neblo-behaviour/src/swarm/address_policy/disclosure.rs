@@ -8,6 +8,7 @@ use libp2p_core::Multiaddr;
 
 use super::facts::Facts;
 use super::network::Mapping;
+use super::own::Audience;
 use super::scope::{is_on_internet, share_subnet};
 use crate::swarm::address::ip;
 
@@ -47,7 +48,29 @@ fn is_same_home(one: IpAddr, other: IpAddr) -> bool {
     one == other || one.is_ipv6() && share_subnet(one, other)
 }
 
+/// Returns the bytes that all public addresses of a home have in common.
+fn name_home(host: IpAddr) -> Vec<u8> {
+    match host.to_canonical() {
+        IpAddr::V4(host) => host.octets().to_vec(),
+        IpAddr::V6(host) => host.octets()[..8].to_vec(),
+    }
+}
+
 impl Facts {
+    /// Names the homes from which this node reaches the internet, as far as it may tell them.
+    pub(crate) fn list_homes(&self) -> Vec<Vec<u8>> {
+        let disclosure = self.disclosure.iter().filter(|disclosure| !disclosure.hides_home);
+        let reported = disclosure.flat_map(|disclosure| disclosure.reported.iter().copied());
+        let told = self.tell(Audience::Circuit);
+        let mut homes = Vec::new();
+        for home in reported.chain(told.iter().filter_map(ip)).filter(|host| is_on_internet(*host)).map(name_home) {
+            if !homes.contains(&home) {
+                homes.push(home);
+            }
+        }
+        homes
+    }
+
     /// Whether the user hides the home.
     pub fn hides_home(&self) -> bool {
         self.disclosure.as_ref().is_some_and(|disclosure| disclosure.hides_home)

@@ -53,8 +53,10 @@ impl std::error::Error for Veto {}
 pub(crate) enum Source {
     /// A member states it, and may have no other.
     Member,
-    /// A peer offers it in place of a circuit. Most homes use the same private addresses, so only near ones are worth a dial.
+    /// A peer of another home offers it in place of a circuit. Most homes use the same private addresses, so here it may be a printer's.
     Circuit,
+    /// A peer of this node's home offers it in place of a circuit.
+    Housemate,
 }
 
 /// Judges an address from identify, the DHT or a hole punch. Names are judged again after their lookup.
@@ -76,7 +78,7 @@ impl Facts {
     /// Judges an address that a peer has named through the protocol.
     pub(crate) fn judge(&self, address: &Multiaddr, source: Source) -> Result<(), Veto> {
         let is_direct = classify(address).is_some() && !is_circuit(address);
-        if has_later_host(address) || source == Source::Circuit && !is_direct {
+        if has_later_host(address) || source != Source::Member && !is_direct {
             return Err(Veto::Undialable);
         }
         let Some(host) = ip(address).map(|host| host.to_canonical()) else { return Ok(()) };
@@ -85,11 +87,17 @@ impl Facts {
         }
         let scope = classify_ip(host).ok_or(Veto::Undialable)?;
         let own: Vec<_> = self.list_direct().iter().filter_map(ip).collect();
+        let is_near = own.iter().any(|own| self.network.is_near(*own, host));
         match source {
             Source::Member if scope == Scope::Private => self.network.judge_private(host, &self.neighbours),
             // Only a node that has nothing but loopback can have members there.
             Source::Member if own.iter().all(IpAddr::is_loopback) => Ok(()),
-            Source::Circuit if own.iter().any(|own| self.network.is_near(*own, host)) => Ok(()),
+            Source::Housemate if is_near => Ok(()),
+            Source::Circuit if is_near && (scope == Scope::Machine || self.network.is_in_mesh(host)) => Ok(()),
+            // A network without the internet has no homes to compare.
+            Source::Circuit if is_near && self.list_homes().is_empty() => {
+                self.network.judge_private(host, &self.neighbours)
+            }
             _ => Err(Veto::Private),
         }
     }

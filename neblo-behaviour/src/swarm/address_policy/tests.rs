@@ -122,7 +122,7 @@ fn whatever_a_node_offers_its_audience_may_use() {
                 let stated = list_relay_addresses(&facts.advertised);
                 assert!(choose_relay_address(&stated, None, RelayVersions::Any, false).is_some());
             }
-            for (audience, source) in [(Audience::Members, Source::Member), (Audience::Circuit, Source::Circuit)] {
+            for (audience, source) in [(Audience::Members, Source::Member), (Audience::Circuit, Source::Housemate)] {
                 let told = facts.tell(audience);
                 let housemate = Facts {
                     neighbours: facts.listening.iter().filter_map(crate::swarm::address::ip).collect(),
@@ -166,7 +166,7 @@ fn nothing_is_told_mapped_or_dialled_beside_a_vpn() {
         assert_eq!(network.choose_mapping(true), None);
         assert_eq!(network.judge_route(host("2001:db8:2::1"), Some(host(TEMPORARY))), Err(Veto::BesideVpn));
         assert_eq!(network.judge_route(host("192.168.1.8"), Some(host(HOME))), Ok(()));
-        assert_eq!(facts.judge(&parse("192.168.1.8"), Source::Circuit), Ok(()));
+        assert_eq!(facts.judge(&parse("192.168.1.8"), Source::Housemate), Ok(()));
         facts.announced.push(parse(STABLE));
         assert_eq!(facts.list_ways_in(), parse_all(&[STABLE]));
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::FromSwarm;
+use neblo_protocol::Blob;
 use neblo_protocol::context::Contact;
 
 use crate::swarm::address::{find_relay, ip, is_circuit};
@@ -144,9 +145,16 @@ impl OwnAddresses {
         self.facts.shares_ip_version(others)
     }
 
-    /// Whether it is worth dialling an address that a peer sent us through a relay.
-    pub(super) fn is_within_reach(&self, address: &Multiaddr) -> bool {
-        self.facts.judge(address, Source::Circuit).is_ok()
+    /// Names this node's homes for a peer that has reached it through a relay.
+    pub(super) fn list_homes(&self) -> Vec<Blob<8>> {
+        self.facts.list_homes().into_iter().filter_map(Blob::new).collect()
+    }
+
+    /// Whether this node may dial an address that a peer with these homes has sent through a relay.
+    pub(super) fn is_within_reach(&self, address: &Multiaddr, homes: &[Blob<8>]) -> bool {
+        let is_housemate = self.list_homes().iter().any(|own| homes.contains(own));
+        let source = if is_housemate { Source::Housemate } else { Source::Circuit };
+        self.facts.judge(address, source).is_ok()
     }
 }
 
@@ -251,7 +259,7 @@ mod tests {
         // No node announces a link-local address.
         assert!(!home.may_dial(&parse("/ip4/169.254.1.1/tcp/80")) && !home.may_dial(&parse("/ip6/fe80::1/tcp/80")));
         let hidden = parse("/ip4/1.2.3.4/ip4/192.168.1.1/tcp/80");
-        assert!(!home.may_dial(&hidden) && !home.is_within_reach(&hidden));
+        assert!(!home.may_dial(&hidden) && !home.is_within_reach(&hidden, &[]));
         let mut public = OwnAddresses::default();
         listens(&mut public, "/ip4/1.2.3.4/tcp/1");
         let relay = PeerId::random();
@@ -276,7 +284,7 @@ mod tests {
         assert_eq!(own.direct()[0], parse("/ip4/192.168.1.7/tcp/1").to_vec());
         (1..10).for_each(|container| listens(&mut own, &format!("/ip4/172.17.{container}.1/tcp/1")));
         assert_eq!(own.direct()[1], parse("/ip6/2600::1/tcp/1").to_vec());
-        let reaches = |address: &str| own.is_within_reach(&parse(address));
+        let reaches = |address: &str| own.is_within_reach(&parse(address), &own.list_homes());
         assert!(reaches("/ip4/5.6.7.8/tcp/1") && reaches("/ip4/192.168.1.9/udp/1/quic-v1"));
         assert!(!reaches("/ip4/192.168.2.9/tcp/1") && !reaches("/ip4/127.0.0.1/tcp/1") && !reaches(&circuit));
     }

@@ -268,6 +268,7 @@ impl Behaviour {
         }
         if state.is_circuit(id) {
             hello.addresses = Contact::new(self.me, self.addresses.direct()).addresses;
+            hello.homes = neblo_protocol::List::chop(self.addresses.list_homes());
         }
         if self.duplicate_ids.has_twin(self.timers.now(), &peer) {
             hello.features |= Hello::TWIN;

@@ -240,7 +240,7 @@ impl Behaviour {
             return self.route_waiting(peer);
         }
         let Some(state) = self.peers.get(&peer) else { return };
-        addresses.retain(|address| self.addresses.is_within_reach(address));
+        addresses.retain(|address| self.addresses.is_within_reach(address, &hello.homes));
         if addresses.is_empty() || state.has_direct_connection() {
             return;
         }
@@ -255,13 +255,16 @@ impl Behaviour {
 mod tests {
     use std::sync::Arc;
 
+    use libp2p_core::transport::ListenerId;
     use libp2p_identity::Keypair;
+    use libp2p_swarm::{FromSwarm, NewListenAddr};
 
     use super::super::peer::Connection;
     use super::*;
+    use crate::swarm::address_policy::Disclosure;
     use crate::swarm::connection::ReaderId;
-    use neblo_protocol::Config;
     use neblo_protocol::interface::Lane;
+    use neblo_protocol::{Blob, Config, List};
 
     /// Its direct connection is dead, and it comes back through a relay.
     #[test]
@@ -278,5 +281,37 @@ mod tests {
             node.on_hello(peer, connection, ReaderId { lane: Lane::Urgent, number: 1 }, &hello);
         }
         assert_eq!(node.events.iter().filter(|event| matches!(event, ToSwarm::Dial { .. })).count(), 1);
+    }
+
+    /// Both homes use the same private addresses. In this one, the peer's belongs to another computer.
+    #[test]
+    fn a_relayed_peer_is_dialled_in_the_home_only_if_it_shares_the_public_address() {
+        let (ours, other) = ([203, 0, 113, 7], [203, 0, 113, 8]);
+        for (homes, hides_home, dials) in
+            [(vec![other, ours], false, 1), (vec![other], false, 0), (vec![], false, 0), (vec![ours], true, 0)]
+        {
+            let mut node = Behaviour::new(&Keypair::generate_ed25519(), Config::default());
+            let own = "/ip4/192.168.1.7/tcp/1".parse().unwrap();
+            let listening = NewListenAddr { listener_id: ListenerId::next(), addr: &own };
+            node.addresses.on_swarm_event(&FromSwarm::NewListenAddr(listening));
+            node.addresses.set_disclosure(Some(Disclosure {
+                hides_home,
+                reported: vec![ours.into()],
+                ..Disclosure::default()
+            }));
+            assert_eq!(node.addresses.list_homes().is_empty(), hides_home);
+
+            let (peer, address) = (PeerId::random(), "/ip4/192.168.1.8/tcp/1".parse::<Multiaddr>().unwrap());
+            let mut hello = node.greeting.clone();
+            hello.link = Some(1);
+            hello.addresses = Contact::new(peer, vec![address.to_vec()]).addresses;
+            hello.homes = List::chop(homes.iter().filter_map(|home| Blob::new(home.to_vec())).collect());
+            let connection = ConnectionId::new_unchecked(1);
+            node.on_connected(peer, connection, Connection { is_circuit: true, ..Connection::default() });
+            node.on_handler_ready(peer, connection, Arc::default());
+            node.on_hello(peer, connection, ReaderId { lane: Lane::Urgent, number: 1 }, &hello);
+            let dialled = node.events.iter().filter(|event| matches!(event, ToSwarm::Dial { .. })).count();
+            assert_eq!(dialled, dials, "{homes:?}");
+        }
     }
 }

@@ -137,3 +137,17 @@ fn a_founder_with_a_backup_from_before_all_friends_finds_them_after_two_weeks() 
         check_refusal(&net, &codes[0]).await;
     });
 }
+
+#[test]
+fn a_friend_makes_no_code_that_the_circle_could_not_close() {
+    run(async |net| {
+        let members = net.start_circle(3).await;
+        let friend = members[1].host();
+        let codes: Vec<_> = (0..32).map(|_| invite(friend, None)).collect();
+        assert!(matches!(friend.invite(InviteOptions::default()), Err(Error::TooManyCodes)));
+        for number in 1..=codes.len() {
+            friend.close_code(number).await.unwrap();
+        }
+        check_refusal(&net, &codes[31]).await;
+    });
+}

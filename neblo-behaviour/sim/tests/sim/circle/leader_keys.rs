@@ -107,3 +107,20 @@ fn a_member_that_is_gone_holds_up_no_key() {
     give(&mut sim, other, &marked);
     assert!(sim.run_until(Duration::from_secs(60), |sim| uses_mark(sim, member)));
 }
+
+#[test]
+fn a_member_that_reaches_no_witness_uses_no_new_key() {
+    let mut sim = Friends::gather(4_531, 4, Config::default()).sim;
+    let [member, one, other] = members(&sim)[..] else { panic!("four people have three members") };
+    let old = list(&sim, member);
+    // The leader goes on listing both for this member, under a version that its true lists do not reach.
+    let marked = mark(MemberList { version: old.version + 100, ..old });
+    sim.filter_frames(|sent| {
+        !matches!(sent.frame, Frame::Subgroup(SubgroupMessage::Members(_) | SubgroupMessage::Change(_)))
+    });
+    sim.freeze(one, true);
+    sim.freeze(other, true);
+    give(&mut sim, member, &marked);
+    assert!(!sim.run_until(Duration::from_secs(60), |sim| uses_mark(sim, member)));
+    assert_eq!(list(&sim, member).members[0].sealing, MARK, "it has not taken the list");
+}
