@@ -193,6 +193,7 @@ fn ring() -> Vec<RingMessage<PeerId>> {
         }),
         RingMessage::Accepted(step()),
         RingMessage::Refused(step()),
+        RingMessage::Migrating(step()),
         RingMessage::Migrated(step()),
         RingMessage::Settled(step()),
         RingMessage::Hear(Hear { epoch: 1_031, hops: 8 }),

@@ -75,8 +75,6 @@ use crate::{
 const TWIN_LASTS: Duration = Duration::from_secs(180);
 /// Time limit for leaving the ring.
 const LEAVE_WITHIN: Duration = Duration::from_secs(5);
-/// The same in a shutdown if the program has data to hand over. The node itself waits for a little more than a minute.
-const MIGRATE_WITHIN: Duration = Duration::from_secs(90);
 /// Time for closing all connections. Only one message to each peer has to leave.
 const DISCONNECT_WITHIN: Duration = Duration::from_millis(500);
 /// Time for the router to close the forwarded ports.
@@ -375,7 +373,8 @@ impl Host {
     pub async fn shutdown(&self) -> io::Result<()> {
         let finished = self.handle().finish_work().await;
         let migrates_data = self.handle().migrates_data();
-        let left = self.leave_ring(if migrates_data { MIGRATE_WITHIN } else { LEAVE_WITHIN }).await;
+        // A handover lasts as long as data flows. The node ends one that stalls.
+        let left = self.leave_ring(if migrates_data { Duration::MAX } else { LEAVE_WITHIN }).await;
         self.close().await;
         finished.and(if migrates_data { left.map_err(io::Error::from) } else { Ok(()) })
     }

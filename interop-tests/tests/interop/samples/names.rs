@@ -20,6 +20,7 @@ pub(super) fn name(frame: &Frame<PeerId>) -> String {
             RingMessage::Give(_) => "give",
             RingMessage::Accepted(_) => "accepted",
             RingMessage::Refused(_) => "refused",
+            RingMessage::Migrating(_) => "migrating",
             RingMessage::Migrated(_) => "migrated",
             RingMessage::Settled(_) => "settled",
             RingMessage::Hear(_) => "hear",

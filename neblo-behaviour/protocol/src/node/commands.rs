@@ -32,7 +32,10 @@ impl<P: Peer> Node<P> {
                     })
                 });
                 let answer = match result {
-                    Ok(()) => Answer::Ok,
+                    Ok(()) => {
+                        self.ring.on_data_flow();
+                        Answer::Ok
+                    }
                     Err(failure) => Answer::Failed(failure),
                 };
                 Self::answer(step, token, answer);

@@ -138,7 +138,10 @@ impl<P: Peer> Node<P> {
             None | Some(ReplyTo::Nobody) => {}
             Some(ReplyTo::Application(token)) => {
                 let answer = match result {
-                    Ok(response) => Answer::Response(response),
+                    Ok(response) => {
+                        self.ring.on_data_flow();
+                        Answer::Response(response)
+                    }
                     Err(failure) => Answer::Failed(failure),
                 };
                 Self::answer(step, token, answer);

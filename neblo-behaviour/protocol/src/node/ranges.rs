@@ -181,6 +181,8 @@ impl<P: Peer> Node<P> {
     /// Records that this peer begins to leave. The last member of a ring has nobody to give its data to.
     pub(super) fn expect_new_owner(&mut self) {
         self.ranges.awaits_new_owner = self.ring.range().is_some() && !self.ring.is_alone();
+        // The last migration makes up for earlier failures.
+        self.ranges.has_failed_migration &= !self.ranges.awaits_new_owner;
     }
 
     /// Returns the failure of leaving, if the migration handler has not sent all data.

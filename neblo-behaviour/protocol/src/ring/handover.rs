@@ -4,6 +4,9 @@
 //! owner accepts. Then it forwards them and sends its data. The new owner answers "changing" until it has all data. So the two
 //! never both answer "yes".
 //!
+//! A handover lasts as long as data flows, which the old owner reports with `Migrating`. A member that gives away a part of what it
+//! still receives passes these reports on, and says `Migrated` only after its own old owner has.
+//!
 //! Any frame may be lost, repeated or late. Members repeat offers and `Migrated` until they get an answer.
 //!
 //! The old owner's side is in `outgoing`, the new owner's in `incoming`.

@@ -18,8 +18,10 @@ const MAX_DEPARTED: usize = 8;
 ///
 /// Tuned by hand: such a range usually spans more than a hundred members. After a mass death, the survivors' ranges are long too.
 const MAX_RANGE_FACTOR: u128 = 16;
-/// Time-out for the data of an incoming range.
-const SETTLE_WITHIN: Duration = Duration::from_secs(60);
+/// Time between two checks that the data of an incoming range still flows.
+const FLOW_WITHIN: Duration = Duration::from_secs(60);
+/// Most such checks. An old owner that lies must not keep a range changing for ever. Six hours carry a gigabyte at 400 kbit/s.
+const MAX_FLOW_CHECKS: u16 = 360;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Incoming<P> {
@@ -30,6 +32,10 @@ pub(super) struct Incoming<P> {
     is_settled: bool,
     /// Whether the rest of the data is lost. This member then owns the range once its successor knows.
     pub(super) is_lost: bool,
+    /// Whether the old owner has reported since the last check that data flows.
+    is_flowing: bool,
+    /// Checks that have found data flowing.
+    flow_checks: u16,
 }
 
 /// The ranges that this member receives, newest first. It remembers some completed ones, to answer repeated frames.
@@ -64,7 +70,9 @@ impl<P: Peer> IncomingRanges<P> {
     /// Adds a range. Its data is still on the way.
     fn add(&mut self, range: AddrRange, from: Principal<P>, epoch: u64) {
         self.ranges.retain(|other| !(other.from.is(&from) || other.is_lost && range.contains(other.range.to)));
-        self.ranges.insert(0, Incoming { range, from, epoch, is_settled: false, is_lost: false });
+        let incoming =
+            Incoming { range, from, epoch, is_settled: false, is_lost: false, is_flowing: false, flow_checks: 0 };
+        self.ranges.insert(0, incoming);
         forget_oldest(&mut self.ranges, MAX_INCOMING, |incoming| !incoming.is_settled);
     }
 }
@@ -156,10 +164,35 @@ impl<P: Peer> Ring<P> {
         }
     }
 
-    /// Records a new range. If its data does not arrive in time, this member restores it.
+    /// Records a new range. If its data stops flowing, this member restores the rest.
     pub(super) fn receive(&mut self, ctx: &mut RingCtx<'_, P>, range: AddrRange, from: Principal<P>, epoch: u64) {
         self.incoming.add(range, from, epoch);
-        ctx.out.arm(SETTLE_WITHIN, RingTimer::RestoreData(epoch));
+        ctx.out.arm(FLOW_WITHIN, RingTimer::RestoreData(epoch));
+    }
+
+    /// Handles the report that the data of an incoming range still flows.
+    pub(super) fn on_migrating(&mut self, from: P, step: &HandoverStep) {
+        if self.me.as_ref().is_none_or(|me| me.incarnation != step.incarnation) {
+            return;
+        }
+        let mut open = self.incoming.ranges.iter_mut().filter(|incoming| !incoming.is_settled && !incoming.is_lost);
+        if let Some(incoming) = open.find(|other| other.from.contact.peer == from && other.epoch == step.epoch) {
+            incoming.is_flowing = true;
+            self.outgoing.record_flow(|outgoing| outgoing.depends_on(incoming));
+        }
+    }
+
+    /// Stops waiting for the incoming range with this epoch, unless its data has flowed since the last check.
+    pub(super) fn restore_unless_flowing(&mut self, ctx: &mut RingCtx<'_, P>, epoch: u64) {
+        let mut open = self.incoming.ranges.iter_mut().filter(|incoming| !incoming.is_settled);
+        match open.find(|incoming| incoming.epoch == epoch) {
+            Some(incoming) if incoming.is_flowing && incoming.flow_checks < MAX_FLOW_CHECKS => {
+                incoming.is_flowing = false;
+                incoming.flow_checks += 1;
+                ctx.out.arm(FLOW_WITHIN, RingTimer::RestoreData(epoch));
+            }
+            _ => self.mark_lost(ctx, |incoming| incoming.epoch == epoch),
+        }
     }
 
     /// Handles the message that the old owner has sent all data.
@@ -186,13 +219,14 @@ impl<P: Peer> Ring<P> {
         self.confirm(ctx);
     }
 
-    /// Restores the lost data of incoming ranges, as far as they belong to this member's range `own`.
+    /// Restores the lost data of incoming ranges, as far as they belong to this member's range `own`, or it still gives them away.
     pub(super) fn restore_lost(&mut self, ctx: &mut RingCtx<'_, P>, own: AddrRange) {
         let ranges = self.incoming.ranges.iter_mut();
         for incoming in ranges.filter(|incoming| incoming.is_lost && !incoming.is_settled) {
             incoming.is_settled = true;
             let mut range = incoming.range;
-            if range.contains_strictly(own.after) {
+            let is_passed_on = self.outgoing.open().any(|outgoing| outgoing.depends_on(incoming));
+            if range.contains_strictly(own.after) && !is_passed_on {
                 range.after = own.after;
             }
             if own.contains(range.to) {

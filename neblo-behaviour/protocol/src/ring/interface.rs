@@ -19,7 +19,7 @@ pub enum RingTimer {
     RemoveNewcomer(u64),
     /// Repeat unanswered offers and `Migrated`.
     RepeatOffers,
-    /// Restore the missing data of the incoming range with this epoch. The old owner has not sent it in time.
+    /// Restore the missing data of the incoming range with this epoch, unless that data still flows.
     RestoreData(u64),
     /// Inherit the pending range, if no member has appeared in it.
     InheritPending(u64),

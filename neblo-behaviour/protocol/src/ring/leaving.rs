@@ -8,13 +8,13 @@ use crate::context::Peer;
 const OFFER_ROUNDS: u8 = 6;
 /// The same if the range has data. A successor that leaves too accepts nothing until it has sent its own data.
 const OFFER_ROUNDS_WITH_DATA: u8 = 30;
-/// Rounds that the leaving member has to send the range's data.
+/// Rounds without a flow of data after which the member leaves the rest behind.
 const MIGRATE_ROUNDS: u8 = 60;
 
 /// Progress of a member that leaves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Leaving {
-    /// Rounds so far.
+    /// Rounds since it began to leave, or since data last flowed.
     rounds: u8,
 }
 

@@ -208,5 +208,7 @@ choice! {
         13 => Hear(Hear),
         /// The answer: all these successors know the epoch.
         14 => Heard(Hear),
+        /// The data of the range still flows. The new owner goes on waiting for `Migrated`.
+        15 => Migrating(HandoverStep),
     }
 }

@@ -183,6 +183,7 @@ impl<P: Peer> Ring<P> {
             RingMessage::Give(give) => self.on_give(ctx, from, &give),
             RingMessage::Accepted(step) => self.on_accepted(ctx, from, &step),
             RingMessage::Refused(step) => self.on_refused(ctx, from, &step),
+            RingMessage::Migrating(step) => self.on_migrating(from, &step),
             RingMessage::Migrated(step) => self.on_migrated(ctx, from, step),
             RingMessage::Settled(step) => self.on_settled(ctx, from, &step),
             RingMessage::Hear(hear) => self.on_hear(ctx, from, hear),
@@ -203,7 +204,7 @@ impl<P: Peer> Ring<P> {
             RingTimer::InheritPending(number) => self.inherit_pending(ctx, number),
             RingTimer::RepeatEpoch(epoch) => self.repeat_epoch(ctx, epoch),
             RingTimer::ForgetEpoch(epoch) => self.forget_epoch(epoch),
-            RingTimer::RestoreData(epoch) => self.mark_lost(ctx, |incoming| incoming.epoch == epoch),
+            RingTimer::RestoreData(epoch) => self.restore_unless_flowing(ctx, epoch),
         }
         self.send_deferred(ctx);
     }

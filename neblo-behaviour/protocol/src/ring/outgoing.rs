@@ -5,6 +5,8 @@ use std::time::Duration;
 use derive_where::derive_where;
 
 use super::handover::forget_oldest;
+use super::incoming::Incoming;
+use super::leaving::Leaving;
 use super::{Give, HandoverStep, Joined, Principal, RangeStart, Ring, RingCtx, RingEvent, RingMessage, RingTimer};
 use crate::address::AddrRange;
 use crate::codec::List;
@@ -53,6 +55,8 @@ pub(super) struct Outgoing<P> {
     predecessor: Option<Principal<P>>,
     /// Whether this member has sent all data.
     is_sent: bool,
+    /// Whether data has flowed since this member last said so.
+    is_flowing: bool,
     /// Number of unanswered offers.
     offers: u8,
 }
@@ -65,6 +69,15 @@ impl<P: Peer> Outgoing<P> {
     /// Returns whether this member has sent all data, but not `Migrated`.
     pub(super) fn has_sent_all(&self) -> bool {
         self.stage == Stage::Accepted && self.is_sent
+    }
+
+    /// Returns whether a part of this range's data is still on its way to this member, in the handover `incoming`.
+    ///
+    /// Only an earlier handover counts, so members never wait for each other in a circle. Two members that give each other the
+    /// same range do not wait either.
+    pub(super) fn depends_on(&self, incoming: &Incoming<P>) -> bool {
+        let overlaps = self.range.contains(incoming.range.to) || incoming.range.contains(self.range.to);
+        overlaps && incoming.epoch < self.epoch && incoming.from.contact.peer != self.to.contact.peer
     }
 
     fn is_at(&self, stage: Stage, from: P, step: &HandoverStep) -> bool {
@@ -99,6 +112,13 @@ impl<P: Peer> OutgoingRanges<P> {
     /// Forgets ranges that end in `own`, because this member owns them again.
     pub(super) fn forget_within(&mut self, own: AddrRange) {
         self.ranges.retain(|outgoing| !own.contains(outgoing.range.to));
+    }
+
+    /// Records that data flows into some of the accepted ranges.
+    pub(super) fn record_flow(&mut self, is_meant: impl Fn(&Outgoing<P>) -> bool) {
+        for outgoing in self.ranges.iter_mut().filter(|outgoing| outgoing.stage == Stage::Accepted) {
+            outgoing.is_flowing |= is_meant(outgoing);
+        }
     }
 
     /// Adds a range. It replaces an earlier one of the same new owner.
@@ -144,7 +164,18 @@ impl<P: Peer> Ring<P> {
     ) {
         let epoch = self.epochs.advance();
         let stage = Stage::Offered;
-        let outgoing = Outgoing { range, to, new_owner, stage, epoch, before, predecessor, is_sent: false, offers: 0 };
+        let outgoing = Outgoing {
+            range,
+            to,
+            new_owner,
+            stage,
+            epoch,
+            before,
+            predecessor,
+            is_sent: false,
+            is_flowing: false,
+            offers: 0,
+        };
         self.send_offer(ctx, &outgoing);
         self.outgoing.add(outgoing);
         self.arm_repeat(ctx);
@@ -191,9 +222,28 @@ impl<P: Peer> Ring<P> {
                 Stage::Accepted | Stage::Done => {}
             }
         }
+        self.send_migrating(ctx);
         self.send_migrated(ctx);
         self.count_leaving_round(ctx);
         self.arm_repeat(ctx);
+    }
+
+    /// Records that the application has sent a message, or has got an answer. While it migrates, that is its data.
+    pub fn on_data_flow(&mut self) {
+        self.outgoing.record_flow(|outgoing| !outgoing.is_sent);
+    }
+
+    /// Tells the new owners to whom data has flowed in this round.
+    fn send_migrating(&mut self, ctx: &mut RingCtx<'_, P>) {
+        let mut has_flowed = false;
+        for outgoing in self.outgoing.ranges.iter_mut().filter(|outgoing| outgoing.is_flowing) {
+            outgoing.is_flowing = false;
+            has_flowed = true;
+            ctx.out.send(&outgoing.to.contact, RingMessage::Migrating(outgoing.step()));
+        }
+        if has_flowed && self.has_given_all() {
+            self.leaving = Some(Leaving::default());
+        }
     }
 
     pub(super) fn on_accepted(&mut self, ctx: &mut RingCtx<'_, P>, from: P, step: &HandoverStep) {
@@ -228,10 +278,7 @@ impl<P: Peer> Ring<P> {
         let is_confirmed = self.is_confirmed();
         let end = self.own_range.range().to;
         for outgoing in self.outgoing.ranges.iter_mut().filter(|outgoing| outgoing.has_sent_all()) {
-            // Two members that give each other the same range do not wait for each other.
-            let lacks_data = self.incoming.open().any(|incoming| {
-                incoming.from.contact.peer != outgoing.to.contact.peer && outgoing.range.contains(incoming.range.to)
-            });
+            let lacks_data = self.incoming.open().any(|incoming| outgoing.depends_on(incoming));
             if !lacks_data && (is_confirmed || outgoing.range.to == end) {
                 outgoing.stage = Stage::Migrated;
                 ctx.out.send(&outgoing.to.contact, RingMessage::Migrated(outgoing.step()));

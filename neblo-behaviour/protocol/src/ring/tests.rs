@@ -189,6 +189,59 @@ fn a_member_offers_few_ranges_at_once_and_takes_them_back_if_nobody_accepts() {
     assert!(ring.outgoing.iter().len() <= 12 && ring.incoming.iter().len() <= 16);
 }
 
+/// The handover in which peer 1 has got its range.
+const FIRST_STEP: HandoverStep = HandoverStep { incarnation: 8, epoch: 5 };
+
+/// Peer 1 still receives its range from peer 2, and has given the part up to 50 to peer 4. Returns that handover too.
+fn pass_range_on() -> (Ring<u32>, HandoverStep) {
+    let mut ring = Ring::default();
+    act(&mut ring, RingInput::Join { me: principal(1, 100) });
+    act(&mut ring, RingInput::Received(2, RingMessage::Joined(offer())));
+    ring.question = None;
+    act(&mut ring, RingInput::Received(4, RingMessage::Join(join(4, 50, 1))));
+    let step = HandoverStep { incarnation: 11, epoch: ring.range().unwrap().1 };
+    act(&mut ring, RingInput::Received(4, RingMessage::Accepted(step.clone())));
+    ring.successors.confirmed_start = Some(ring.own_range.after());
+    let sent = act(&mut ring, RingInput::Migrated { epoch: step.epoch }).sent;
+    assert!(!sent.contains(&(4, RingMessage::Migrated(step.clone()))));
+    (ring, step)
+}
+
+#[test]
+fn a_member_that_still_receives_a_range_lets_its_next_owner_wait() {
+    let (mut ring, step) = pass_range_on();
+    act(&mut ring, RingInput::Received(2, RingMessage::Migrating(FIRST_STEP)));
+    let sent = act(&mut ring, RingInput::Expired(RingTimer::RepeatOffers)).sent;
+    assert_eq!(sent, [(4, RingMessage::Migrating(step.clone()))]);
+    // Its own requests say nothing about that data.
+    ring.on_data_flow();
+    assert_eq!(act(&mut ring, RingInput::Expired(RingTimer::RepeatOffers)).sent, []);
+    let sent = act(&mut ring, RingInput::Received(2, RingMessage::Migrated(FIRST_STEP))).sent;
+    assert!(sent.contains(&(4, RingMessage::Migrated(step))));
+}
+
+#[test]
+fn lost_data_is_restored_also_where_it_was_passed_on() {
+    let (mut ring, _) = pass_range_on();
+    let events = act(&mut ring, RingInput::Expired(RingTimer::RestoreData(5))).events;
+    let range = AddrRange { after: OverlayAddr(300), to: OverlayAddr(100) };
+    assert_eq!(events, [RingEvent::Inherited { range, epoch: 5 }]);
+}
+
+#[test]
+fn only_the_old_owner_prolongs_a_handover_and_not_for_ever() {
+    for (from, minutes) in [(2, 361), (3, 1)] {
+        let (mut ring, _) = pass_range_on();
+        let mut waited = 0;
+        while ring.is_receiving() {
+            act(&mut ring, RingInput::Received(from, RingMessage::Migrating(FIRST_STEP)));
+            act(&mut ring, RingInput::Expired(RingTimer::RestoreData(5)));
+            waited += 1;
+        }
+        assert_eq!(waited, minutes);
+    }
+}
+
 #[test]
 fn completed_handovers_do_not_affect_routes() {
     let mut ring = member();
