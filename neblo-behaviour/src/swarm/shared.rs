@@ -42,11 +42,9 @@ pub(crate) struct Notes {
     /// Commands whose callers stopped waiting.
     pub(crate) cancelled: Vec<Token>,
     /// Responses to requests.
-    pub(crate) responses: Vec<(u64, Result<Vec<u8>, Failure>)>,
+    pub(crate) responses: Vec<(u64, Arrival, Result<Vec<u8>, Failure>)>,
     /// Decisions of forwarders.
     pub(crate) passages: Vec<(u64, Result<Passage, Failure>)>,
-    /// Responses that count only if this node still owns their address.
-    pub(crate) owner_responses: Vec<(u64, Arrival, Option<Vec<u8>>)>,
     /// Range work that has ended or has no handler, each with whether it has failed.
     pub(crate) work_done: Vec<(u64, bool)>,
     /// The future of an async range handler has been dropped.

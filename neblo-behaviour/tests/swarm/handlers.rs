@@ -181,6 +181,7 @@ fn a_handler_that_blocks_or_panics_delays_no_other() {
         assert!(counter(host, "swarm_application_dropped").await >= 100);
 
         // New and removed handlers take effect although the old one still blocks.
+        host.handle().clear_handlers(PORT + 1).await.unwrap();
         host.handle().set_request_receiver(PORT + 1, echo).await.unwrap();
         let asked = asker.handle().request(1, PORT + 1, to, b"q".to_vec(), WAIT).await.unwrap();
         assert_eq!(asked.wait().await, Ok(b"q".to_vec()));

@@ -10,7 +10,7 @@ use neblo_protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Ow
 use neblo_protocol::node::Input;
 
 use super::{Behaviour, Mode};
-use crate::swarm::callbacks::{Arrival, LeftoverChecks, Position, Slot};
+use crate::swarm::callbacks::{Arrival, Position};
 use crate::swarm::counters::count;
 use crate::swarm::event::{Event, LookupEvent};
 use crate::swarm::handle::{DirectoryEvent, Pending, Request};
@@ -98,11 +98,11 @@ impl Behaviour {
                 let _ = reply.send(self.callbacks.range_tasks.add(task));
                 self.review_range_tasks();
             }
-            Request::ReleaseRangeWork(pending) => drop(pending),
-            Request::CheckLeftovers(reply) => {
-                let answers = self.callbacks.range_tasks.check_leftovers();
-                let _ = reply.send(Ok(LeftoverChecks { has_closure: self.callbacks.has_migration_closure(), answers }));
+            Request::ClearRangeClosures => {
+                self.callbacks.range_tasks.remove_closures();
+                self.review_range_tasks();
             }
+            Request::CheckLeftovers(reply) => drop(reply.send(Ok(self.callbacks.range_tasks.check_leftovers()))),
             Request::Watch(reply) => self.watchers.waiting.push(reply),
             Request::Permitted(request, permit) => {
                 drop(permit);
@@ -111,12 +111,10 @@ impl Behaviour {
         }
     }
 
-    /// Tells the node whether ranges have handlers, because an async one has come or gone.
+    /// Tells the node whether ranges have handlers, because one has come or gone.
     fn review_range_tasks(&mut self) {
         self.callbacks.range_tasks.remove_ended();
-        for slot in [Slot::Migration, Slot::Regeneration] {
-            self.push_command(self.callbacks.describe_slot(slot));
-        }
+        self.push_command(self.callbacks.describe_range_tasks());
     }
 
     /// Tells the async range handlers of a change of the node's range.
@@ -126,14 +124,18 @@ impl Behaviour {
         }
     }
 
-    /// Returns the response to a request for data, or "not yet" if a move of that data may have made it wrong.
-    fn check_owner_response(&self, arrival: Arrival, payload: Option<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+    /// Returns a receiver's response, or "not yet" if a move of the address's data may have made it wrong.
+    fn check_response(&self, arrival: Arrival, response: Result<Vec<u8>, Failure>) -> Result<Vec<u8>, Failure> {
+        if self.callbacks.range_tasks.is_empty() {
+            return response;
+        }
         let ring = self.node.ring();
+        let is_in_range = ring.range().is_some_and(|(range, _)| range.contains(arrival.place));
         let ownership = self.shared.correct_ownership(arrival.place, ring.ownership(arrival.place));
-        match payload {
-            Some(payload) if ring.range().is_some_and(|(range, _)| range.contains(arrival.place)) => Ok(payload),
-            None if arrival.was_owned && ownership == Ownership::Yes => Err(Failure::Refused),
-            _ => Err(Failure::NotYet),
+        match response {
+            Ok(_) if !is_in_range => Err(Failure::NotYet),
+            Err(Failure::Refused) if !arrival.was_owned || ownership != Ownership::Yes => Err(Failure::NotYet),
+            response => response,
         }
     }
 
@@ -157,14 +159,11 @@ impl Behaviour {
                 self.push_command(Command::Cancel { token });
             }
         }
-        for (ask, payload) in notes.responses {
-            self.push_command(Command::Respond { ask, payload });
+        for (ask, arrival, response) in notes.responses {
+            self.push_command(Command::Respond { ask, payload: self.check_response(arrival, response) });
         }
         for (pass, passage) in notes.passages {
             self.push_command(Command::Pass { pass, passage });
-        }
-        for (ask, arrival, payload) in notes.owner_responses {
-            self.push_command(Command::Respond { ask, payload: self.check_owner_response(arrival, payload) });
         }
         for (work, has_failed) in notes.work_done {
             self.push_command(if has_failed {

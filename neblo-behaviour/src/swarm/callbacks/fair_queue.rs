@@ -13,7 +13,7 @@ use crate::swarm::clock::{Clock, Hold};
 ///
 /// In a full lane, a new item replaces the newest one of the neighbour with the most items. If its own sender has about as many, it is
 /// dropped instead.
-pub(crate) const MAX_QUEUED: usize = 64;
+const MAX_QUEUED: usize = 64;
 /// Lanes of a queue.
 const LANES: usize = 3;
 
@@ -50,8 +50,6 @@ struct State<T> {
 pub(crate) struct FairQueue<T> {
     state: Mutex<State<T>>,
     ready: Condvar,
-    /// Items that may wait in each lane.
-    cap: usize,
     /// The clock to hold, if a thread reads the queue.
     clock: Option<Clock>,
 }
@@ -66,7 +64,7 @@ pub(super) enum Next<T> {
 
 impl<T> Default for FairQueue<T> {
     fn default() -> Self {
-        Self::new(MAX_QUEUED, None)
+        Self::new(None)
     }
 }
 
@@ -84,11 +82,11 @@ impl<T> State<T> {
 
 impl<T> FairQueue<T> {
     /// Creates a queue that a thread reads. It holds `clock` while that thread is busy.
-    pub(super) fn for_thread(cap: usize, clock: Clock) -> Self {
-        Self::new(cap, Some(clock))
+    pub(super) fn for_thread(clock: Clock) -> Self {
+        Self::new(Some(clock))
     }
 
-    fn new(cap: usize, clock: Option<Clock>) -> Self {
+    fn new(clock: Option<Clock>) -> Self {
         let state = State {
             queue: VecDeque::new(),
             lanes: Default::default(),
@@ -97,7 +95,7 @@ impl<T> FairQueue<T> {
             waker: None,
             hold: None,
         };
-        Self { state: Mutex::new(state), ready: Condvar::new(), cap, clock }
+        Self { state: Mutex::new(state), ready: Condvar::new(), clock }
     }
 
     /// Appends an item. Returns an item that had to make room, possibly this one.
@@ -108,7 +106,7 @@ impl<T> FairQueue<T> {
         }
         let Some(Lane { shares, len }) = state.lanes.get(lane) else { return Some(item) };
         let mut replaced = None;
-        if *len >= self.cap {
+        if *len >= MAX_QUEUED {
             let Some(loser) = shares.gives_way(from) else { return Some(item) };
             let newest = state.queue.iter().rposition(|queued| queued.lane == lane && queued.from == loser);
             replaced = newest.and_then(|at| state.remove(at));
@@ -139,8 +137,12 @@ impl<T> FairQueue<T> {
         self.wake(&mut state);
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
     /// Closes the queue and drops its items.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
         let dropped = std::mem::take(&mut state.queue);

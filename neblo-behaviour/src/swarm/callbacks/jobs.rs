@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use neblo_protocol::address::OverlayAddr;
-use neblo_protocol::interface::{Failure, Passage, Passing, RangeWork};
+use neblo_protocol::interface::{Failure, Passage, Passing};
 
 use crate::swarm::shared::Shared;
 
@@ -12,14 +12,13 @@ pub(crate) enum Job {
     Message(Delivery),
     Request(Ask, Responder),
     Transit(PendingTransit),
-    Range(RangeWork, Arc<PendingRange>),
 }
 
 impl Job {
     /// Returns its lane in a queue, so that one kind of traffic does not crowd out another.
     pub(super) fn lane(&self) -> usize {
         match self {
-            Self::Message(_) | Self::Range(..) => 0,
+            Self::Message(_) => 0,
             Self::Request(..) => 1,
             Self::Transit(_) => 2,
         }
@@ -31,10 +30,6 @@ impl Job {
             Self::Message(_) => {}
             Self::Request(_, mut responder) => responder.answer(Err(Failure::Overloaded)),
             Self::Transit(mut pending) => pending.answer(Err(Failure::Overloaded)),
-            Self::Range(_, pending) => {
-                tracing::warn!("too many ranges wait for their handler: one is left out");
-                pending.fail();
-            }
         }
     }
 }
@@ -88,6 +83,10 @@ impl Responder {
     }
 
     /// Sends the response, at most 64 KiB, or refuses the request with `None`. The node drops a response that comes too late.
+    ///
+    /// On a node with a range handler, call it after reading or writing the address's data. The requester gets
+    /// ["not yet"](Self::respond_not_yet) instead if the address has moved to another node meanwhile. In place of a refusal, it also gets
+    /// that while the address's data is moving.
     pub fn respond(mut self, payload: Option<Vec<u8>>) {
         self.answer(payload.ok_or(Failure::Refused));
     }
@@ -97,19 +96,14 @@ impl Responder {
         self.answer(Err(Failure::NotYet));
     }
 
-    /// Responds like [`respond`](Self::respond) for data that lies at the request's address. Call it after reading or writing that data.
-    ///
-    /// The requester gets ["not yet"](Self::respond_not_yet) instead if the address has moved to another node meanwhile. In place of a
-    /// refusal, it also gets that while the address's data is moving.
-    pub fn respond_as_owner(mut self, payload: Option<Vec<u8>>) {
-        if let Some(ask) = self.ask.take() {
-            self.shared.note(|notes| notes.owner_responses.push((ask, self.arrival, payload)));
-        }
+    /// Another name for [`respond`](Self::respond).
+    pub fn respond_as_owner(self, payload: Option<Vec<u8>>) {
+        self.respond(payload);
     }
 
     fn answer(&mut self, payload: Result<Vec<u8>, Failure>) {
         if let Some(ask) = self.ask.take() {
-            self.shared.note(|notes| notes.responses.push((ask, payload)));
+            self.shared.note(|notes| notes.responses.push((ask, self.arrival, payload)));
         }
     }
 }
@@ -161,7 +155,7 @@ impl Drop for PendingTransit {
 
 /// Work on a range, shared by all its handlers. Dropping it reports it as done, or as failed.
 #[derive(Debug)]
-pub(crate) struct PendingRange {
+pub(super) struct PendingRange {
     work: u64,
     has_failed: AtomicBool,
     shared: Arc<Shared>,

@@ -1,9 +1,10 @@
 //! Delivers messages, requests and range work to the application, through handlers or streams.
 //!
-//! A port has five independent handlers (NEBLO paper §4.2), and ranges have two. Each handler is a queue of jobs. A task reads it as a
-//! stream, or a thread reads it and calls closures. The closures of one port share a thread and its queue.
+//! A port has five independent handlers (NEBLO paper §4.2). Each handler is a queue of jobs. A task reads it as a stream, or a thread
+//! reads it and calls closures. The closures of one port share a thread and its queue.
 //!
-//! Ranges may also have any number of async handlers, which `range_tasks` feeds and `range_runner` runs.
+//! Ranges have any number of async handlers, which `range_tasks` feeds and `range_runner` runs. `range_closures` makes such a handler of
+//! each of the paper's two closures.
 //!
 //! The event loop never waits for the application. Each queue has 64 places for messages, 64 for requests and 64 for traffic to forward,
 //! shared fairly among neighbours. When a queue is full, messages are dropped and counted; requests and forwarded traffic fail as
@@ -12,10 +13,10 @@
 mod fair_queue;
 mod handlers;
 mod jobs;
+mod range_closures;
 mod range_runner;
 mod range_tasks;
 mod running_migration;
-mod slot;
 mod threads;
 
 use std::collections::{BTreeMap, HashMap};
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Command, Event, Failure, HandlerKind, Ownership, Passing, RangeWork, placement};
+use neblo_protocol::interface::{Command, Event, Failure, HandlerKind, Ownership, Passing, placement};
 use neblo_protocol::ring::Ring;
 
 use crate::swarm::counters::count;
@@ -32,18 +33,31 @@ use crate::swarm::shared::Shared;
 
 use self::fair_queue::{FairQueue, Neighbour};
 pub use self::handlers::{Forwarder, MessageReceiver, MigrationHandler, RegenerationHandler, RequestReceiver};
-use self::jobs::PendingTransit;
-pub(crate) use self::jobs::{Arrival, Job, PendingRange};
+pub(crate) use self::jobs::{Arrival, Job};
 pub use self::jobs::{Ask, Delivery, Responder, Transit};
+use self::jobs::{PendingRange, PendingTransit};
+pub(crate) use self::range_closures::adapt_closure;
 pub use self::range_runner::RangeChange;
 pub(crate) use self::range_runner::{LEFTOVER_CHECK_WITHIN, RangeRunner};
-pub(crate) use self::range_tasks::{LeftoverChecks, Position, RangeTask, RangeTasks};
-pub(crate) use self::running_migration::RunningMigration;
-pub(crate) use self::slot::Slot;
+pub(crate) use self::range_tasks::{LeftoverChecks, Position, RangeTask, RangeTasks, TaskKind};
 use self::threads::{Closure, Worker};
 
 /// Ports with a thread. Closures on further ports are refused as overloaded.
 const MAX_WORKERS: usize = 256;
+
+/// The place of one handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Slot {
+    pub(crate) port: u16,
+    pub(crate) kind: HandlerKind,
+}
+
+impl Slot {
+    /// Returns the command that tells the node whether this slot has a handler.
+    fn to_command(self, on: bool) -> Command<PeerId> {
+        Command::SetHandler { port: self.port, kind: self.kind, on }
+    }
+}
 
 pub(crate) type JobQueue = Arc<FairQueue<(Slot, Job)>>;
 
@@ -72,8 +86,8 @@ impl Drop for Route {
 /// The handlers of all ports and ranges.
 pub(super) struct Callbacks {
     routes: BTreeMap<Slot, Route>,
-    /// The threads by port. The thread for ranges has no port.
-    workers: HashMap<Option<u16>, Worker>,
+    /// The threads by port.
+    workers: HashMap<u16, Worker>,
     pub(super) range_tasks: RangeTasks,
     handle: Handle,
     shared: Arc<Shared>,
@@ -84,51 +98,44 @@ impl Callbacks {
         Self { routes: BTreeMap::new(), workers: HashMap::new(), range_tasks: RangeTasks::default(), handle, shared }
     }
 
-    pub(super) fn has_migration_closure(&self) -> bool {
-        self.routes.contains_key(&Slot::Migration)
+    /// Returns the command that tells the node whether ranges have handlers.
+    pub(super) fn describe_range_tasks(&self) -> Command<PeerId> {
+        let migrates = self.range_tasks.has_other_than(TaskKind::RegenerationClosure);
+        let regenerates = self.range_tasks.has_other_than(TaskKind::MigrationClosure);
+        self.shared.migrates_data.store(migrates, Ordering::Relaxed);
+        Command::SetRangeHandlers { migration: Some(migrates), regeneration: Some(regenerates) }
     }
 
-    /// Returns the command that tells the node whether a slot has a handler. An async range handler serves both slots of ranges.
-    pub(super) fn describe_slot(&self, slot: Slot) -> Command<PeerId> {
-        let has_task = slot.port().is_none() && !self.range_tasks.is_empty();
-        let is_on = has_task || self.routes.contains_key(&slot);
-        if slot == Slot::Migration {
-            self.shared.migrates_data.store(is_on, Ordering::Relaxed);
-        }
-        slot.to_command(is_on)
-    }
-
-    /// Sets the reader of a slot, in place of an earlier one. Returns the command that informs the node.
+    /// Sets the reader of a free slot. Returns the command that informs the node.
     pub(super) fn register(&mut self, slot: Slot, reader: Reader) -> Result<Command<PeerId>, Failure> {
-        let port = slot.port();
-        match reader {
-            Reader::Closure(closure) => {
-                let worker = match self.workers.remove(&port) {
-                    None if port.is_some() && self.workers.keys().flatten().count() >= MAX_WORKERS => None,
-                    None => Worker::start(port, self.handle.clone(), self.shared.clone()),
-                    running => running,
-                };
-                let worker = worker.ok_or(Failure::Overloaded)?;
-                worker.set(slot, Some(closure));
-                self.routes.insert(slot, Route { queue: worker.queue.clone(), stream: None });
-                self.workers.insert(port, worker);
-            }
-            Reader::Stream(id, queue) => {
-                self.routes.insert(slot, Route { queue, stream: Some(id) });
-                if !self.routes.iter().any(|(other, route)| other.port() == port && route.stream.is_none()) {
-                    self.workers.remove(&port);
-                } else if let Some(worker) = self.workers.get(&port) {
-                    worker.set(slot, None);
-                }
-            }
+        // A dropped stream closes its queue at once. Its note may come after this request.
+        if self.routes.get(&slot).is_some_and(|route| !route.queue.is_closed()) {
+            return Err(Failure::Invalid("a store or another handler uses this port already"));
         }
-        Ok(self.describe_slot(slot))
+        let route = match reader {
+            Reader::Closure(closure) => {
+                let worker = self.start_worker(slot.port).ok_or(Failure::Overloaded)?;
+                worker.add(slot, closure);
+                Route { queue: worker.queue.clone(), stream: None }
+            }
+            Reader::Stream(id, queue) => Route { queue, stream: Some(id) },
+        };
+        self.routes.insert(slot, route);
+        Ok(slot.to_command(true))
     }
 
-    /// Removes all handlers of a port, or those of ranges.
-    pub(super) fn clear(&mut self, port: Option<u16>) -> Vec<Command<PeerId>> {
+    /// Starts the thread of a port, unless it runs.
+    fn start_worker(&mut self, port: u16) -> Option<&Worker> {
+        if !self.workers.contains_key(&port) && self.workers.len() < MAX_WORKERS {
+            self.workers.insert(port, Worker::start(port, self.handle.clone(), self.shared.clone())?);
+        }
+        self.workers.get(&port)
+    }
+
+    /// Removes all handlers of a port.
+    pub(super) fn clear(&mut self, port: u16) -> Vec<Command<PeerId>> {
         self.workers.remove(&port);
-        self.remove_routes(|slot, _| slot.port() == port)
+        self.remove_routes(|slot, _| slot.port == port)
     }
 
     /// Removes the registration of a dropped stream.
@@ -140,7 +147,7 @@ impl Callbacks {
         let meant = self.routes.iter().filter(|(slot, route)| is_meant(**slot, route));
         let removed: Vec<Slot> = meant.map(|(slot, _)| *slot).collect();
         self.routes.retain(|slot, _| !removed.contains(slot));
-        removed.into_iter().map(|slot| self.describe_slot(slot)).collect()
+        removed.into_iter().map(|slot| slot.to_command(false)).collect()
     }
 
     /// Passes an event to its handler. Returns events that are not for the application's handlers.
@@ -148,7 +155,7 @@ impl Callbacks {
         match event {
             Event::Delivered { port, to, copy, payload, from } => {
                 let job = Job::Message(Delivery { port, to, copy, payload });
-                self.queue(Slot::Port(port, HandlerKind::MessageReceiver), from, job);
+                self.queue(Slot { port, kind: HandlerKind::MessageReceiver }, from, job);
             }
             Event::Asked { ask, port, to, copy, payload, from } => {
                 let place = placement(to, copy);
@@ -156,7 +163,7 @@ impl Callbacks {
                 let arrival = Arrival { place, was_owned: ownership == Ownership::Yes };
                 let responder = Responder::new(ask, arrival, self.shared.clone());
                 let job = Job::Request(Ask { port, to, copy, payload }, responder);
-                self.queue(Slot::Port(port, HandlerKind::RequestReceiver), from, job);
+                self.queue(Slot { port, kind: HandlerKind::RequestReceiver }, from, job);
             }
             Event::Passing { pass, kind, port, to, copy, payload, from } => {
                 let handler = match kind {
@@ -166,13 +173,10 @@ impl Callbacks {
                 };
                 let transit = Transit { kind, port, to, copy, payload };
                 let job = Job::Transit(PendingTransit { pass: Some(pass), transit, shared: self.shared.clone() });
-                self.queue(Slot::Port(port, handler), Some(from), job);
+                self.queue(Slot { port, kind: handler }, Some(from), job);
             }
             Event::RangeWork { work, what } => {
-                let slot = if matches!(what, RangeWork::Migration(_)) { Slot::Migration } else { Slot::Regeneration };
-                let pending = PendingRange::new(work, self.shared.clone());
-                self.range_tasks.send_work(what, &pending);
-                self.queue(slot, None, Job::Range(what, pending));
+                self.range_tasks.send_work(what, &PendingRange::new(work, self.shared.clone()));
             }
             other => return Some(other),
         }

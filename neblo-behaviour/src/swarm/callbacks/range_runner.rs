@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::jobs::PendingRange;
-use super::range_tasks::{MAX_JOBS, Position, RangeJob, RangeTask};
+use super::range_tasks::{MAX_JOBS, Position, RangeJob, RangeTask, TaskKind};
 use super::running_migration::RunningMigration;
 use crate::swarm::counters::count;
 use crate::swarm::shared::Shared;
@@ -32,7 +32,7 @@ const AWAITED_ATTEMPTS: u32 = 5;
 /// Wait for a migration after the range has changed. The new owner usually accepts sooner, which starts the migration.
 const MIGRATE_AFTER_CHANGE: Duration = Duration::from_secs(2);
 /// Regenerations that one handler runs at once.
-const MAX_REGENERATIONS: usize = 8;
+pub(super) const MAX_REGENERATIONS: usize = 8;
 /// Time for a handler to find that it has no data left, after the node has left.
 pub(crate) const LEFTOVER_CHECK_WITHIN: Duration = Duration::from_secs(3);
 
@@ -86,9 +86,9 @@ impl Drop for RangeRunner {
 }
 
 impl RangeRunner {
-    pub(crate) fn new(shared: Arc<Shared>) -> (Self, RangeTask) {
+    pub(crate) fn new(shared: Arc<Shared>, kind: TaskKind) -> (Self, RangeTask) {
         let (sender, jobs) = mpsc::channel(MAX_JOBS);
-        (Self { jobs, shared }, RangeTask { jobs: sender, sent_position: None })
+        (Self { jobs, shared }, RangeTask { kind, jobs: sender, sent_position: None })
     }
 
     /// Runs the handler until the node ends.
@@ -183,7 +183,8 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
     async fn keep_migrating(&self, mut triggers: mpsc::Receiver<Trigger>) {
         let clock = &self.shared.clock;
         let mut due: Option<Instant> = None;
-        let (mut awaited, mut checks, mut failures) = (Vec::new(), Vec::new(), 0);
+        let mut awaited: Vec<Arc<PendingRange>> = Vec::new();
+        let (mut checks, mut failures) = (Vec::new(), 0);
         loop {
             let trigger = match due {
                 Some(due) => clock.timeout_at(due, triggers.recv()).await,
@@ -205,37 +206,43 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
             if at > clock.now() || !triggers.is_empty() {
                 continue;
             }
-            let result = self.migrate().await;
+            let result = self.migrate(!checks.is_empty()).await;
             for reply in checks.drain(..) {
                 let _gone = reply.send(result.clone());
             }
             failures = if result.is_ok() { 0 } else { failures + 1 };
-            if failures == 0 || failures >= AWAITED_ATTEMPTS {
+            let mut progress = self.progress.lock();
+            let is_joined = progress.position.is_joined;
+            if failures == 0 {
                 awaited.clear();
+            } else if failures >= AWAITED_ATTEMPTS || !is_joined {
+                awaited.drain(..).for_each(|pending| pending.fail());
             }
             if failures == AWAITED_ATTEMPTS {
                 tracing::warn!("data cannot be sent to its owners: this node keeps it, and tries again");
             }
-            let mut progress = self.progress.lock();
             progress.failure = result.err();
             due = None;
-            if !progress.position.is_joined {
-                awaited.clear();
-            } else if failures > 0 {
+            if is_joined && failures > 0 {
                 due = Some(clock.now() + RETRY.after(failures - 1));
             }
         }
     }
 
     /// Calls the handler for each copy, with all addresses that the node does not own.
-    async fn migrate(&self) -> Result<(), String> {
+    ///
+    /// A node that has left can send nothing, so only a check for leftovers calls the handler then.
+    async fn migrate(&self, is_check: bool) -> Result<(), String> {
         let mut result = Ok(());
         for copy in 0..MAX_COPIES {
-            let (owned, epoch) = {
+            let (position, epoch) = {
                 let progress = self.progress.lock();
-                (progress.position.range, progress.epoch)
+                (progress.position, progress.epoch)
             };
-            let others = match owned {
+            if !position.is_joined && !is_check {
+                return result.and(Err("no other node has taken it in time".to_owned()));
+            }
+            let others = match position.range {
                 Some(owned) if owned.after == owned.to => return result,
                 Some(owned) => AddrRange { after: owned.to, to: owned.after },
                 None => AddrRange::full(OverlayAddr::default()),

@@ -50,13 +50,23 @@ pub(super) enum RangeJob {
 /// The checks for data that is left after leaving.
 #[derive(Debug)]
 pub(crate) struct LeftoverChecks {
-    /// Whether there is a migration handler that cannot check.
+    /// Whether a closure migrates. It cannot report that data is left.
     pub(crate) has_closure: bool,
     pub(crate) answers: Vec<oneshot::Receiver<Result<(), String>>>,
 }
 
-/// The way to one handler.
+/// How the program has set a handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TaskKind {
+    /// With `handle_ranges`. A node may have several.
+    Async,
+    MigrationClosure,
+    RegenerationClosure,
+}
+
+/// The way to one handler. Dropping it ends that handler.
 pub(crate) struct RangeTask {
+    pub(super) kind: TaskKind,
     pub(super) jobs: mpsc::Sender<RangeJob>,
     pub(super) sent_position: Option<Position>,
 }
@@ -69,12 +79,22 @@ impl RangeTasks {
         self.0.is_empty()
     }
 
+    pub(super) fn has_other_than(&self, kind: TaskKind) -> bool {
+        self.0.iter().any(|task| task.kind != kind)
+    }
+
+    /// Adds a handler. A closure replaces the earlier one of its kind.
     pub(crate) fn add(&mut self, task: RangeTask) -> Result<(), Failure> {
+        self.0.retain(|other| other.kind == TaskKind::Async || other.kind != task.kind);
         if self.0.len() >= MAX_TASKS {
             return Err(Failure::Overloaded);
         }
         self.0.push(task);
         Ok(())
+    }
+
+    pub(crate) fn remove_closures(&mut self) {
+        self.0.retain(|task| task.kind == TaskKind::Async);
     }
 
     pub(crate) fn remove_ended(&mut self) {
@@ -98,13 +118,15 @@ impl RangeTasks {
         }
     }
 
-    /// Asks each handler whether it has data left. One that cannot be asked drops its answer.
-    pub(crate) fn check_leftovers(&self) -> Vec<oneshot::Receiver<Result<(), String>>> {
-        let ask = |task: &RangeTask| {
+    /// Asks each async handler whether it has data left. One that cannot be asked drops its answer.
+    pub(crate) fn check_leftovers(&self) -> LeftoverChecks {
+        let mut answers = Vec::new();
+        for task in self.0.iter().filter(|task| task.kind == TaskKind::Async) {
             let (reply, answer) = oneshot::channel();
             let _full = task.jobs.try_send(RangeJob::CheckLeftovers(reply));
-            answer
-        };
-        self.0.iter().map(ask).collect()
+            answers.push(answer);
+        }
+        let has_closure = self.0.iter().any(|task| task.kind == TaskKind::MigrationClosure);
+        LeftoverChecks { has_closure, answers }
     }
 }

@@ -6,13 +6,13 @@ use neblo_protocol::interface::{Migration, placement};
 use crate::swarm::shared::Shared;
 
 /// Marks the places of a migration until it is dropped.
-pub(crate) struct RunningMigration<'a> {
+pub(super) struct RunningMigration<'a> {
     shared: &'a Shared,
     number: u64,
 }
 
 impl<'a> RunningMigration<'a> {
-    pub(crate) fn record(shared: &'a Shared, migration: &Migration) -> Self {
+    pub(super) fn record(shared: &'a Shared, migration: &Migration) -> Self {
         let copy = migration.role.copy();
         let after = placement(migration.range.after, copy);
         let to = placement(migration.range.to, copy);

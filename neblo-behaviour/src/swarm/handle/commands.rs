@@ -10,7 +10,7 @@ use neblo_protocol::interface::{Answer, Command, Failure, Token};
 use tokio::sync::watch;
 
 use super::{Facts, Handle};
-use crate::swarm::callbacks::{LeftoverChecks, PendingRange, RangeTask, Reader, Slot};
+use crate::swarm::callbacks::{LeftoverChecks, RangeTask, Reader, Slot};
 use crate::swarm::clock::Clock;
 use crate::swarm::event::LookupEvent;
 use crate::swarm::shared::{Permit, Shared};
@@ -27,12 +27,12 @@ pub(crate) enum Request {
     Notify(Command<PeerId>),
     /// Set a handler or a receiver.
     Register { slot: Slot, reader: Reader, reply: oneshot::Sender<Result<(), Failure>> },
-    /// Remove all handlers of a port, or those of ranges.
-    Clear(Option<u16>),
+    /// Remove all handlers of a port.
+    Clear(u16),
     /// Add an async range handler.
     AddRangeTask { task: RangeTask, reply: oneshot::Sender<Result<(), Failure>> },
-    /// A closure has finished this work. It ends after the closure's earlier requests.
-    ReleaseRangeWork(Arc<PendingRange>),
+    /// Remove the range handlers that closures have set.
+    ClearRangeClosures,
     /// Ask the async range handlers whether they have data left.
     CheckLeftovers(oneshot::Sender<Result<LeftoverChecks, Failure>>),
     /// Subscribe to the node's facts, as they are after all earlier requests.

@@ -1,16 +1,16 @@
 //! Sets the handlers of ports and ranges (NEBLO paper §4.2, §4.3; design D8).
 
 use std::fmt::Display;
-use std::sync::Arc;
 
+use futures::FutureExt;
 use futures::channel::oneshot;
-use neblo_protocol::interface::{Failure, HandlerKind, RangeWork};
+use neblo_protocol::interface::{Failure, HandlerKind};
 use neblo_protocol::node::check_port;
 
 use super::{Handle, Request};
 use crate::swarm::callbacks::{
-    Forwarder, Job, MessageReceiver, MigrationHandler, PendingRange, RangeChange, RangeRunner, Reader,
-    RegenerationHandler, RequestReceiver, RunningMigration, Slot,
+    Forwarder, Job, MessageReceiver, MigrationHandler, RangeChange, RangeRunner, Reader, RegenerationHandler,
+    RequestReceiver, Slot, TaskKind, adapt_closure,
 };
 
 /// # Advanced: handlers
@@ -37,7 +37,8 @@ use crate::swarm::callbacks::{
 /// # }
 /// ```
 ///
-/// - **Ports:** each port from 1,024 on has five handlers: two receivers and three forwarders. You can set each one alone.
+/// - **Ports:** each port from 1,024 on has five handlers: two receivers and three forwarders. You can set each one alone. A second
+///   one of a kind is refused, until you [clear the port](Self::clear_handlers).
 /// - **Threads:** a port's handlers share one thread and run one after another. At most 256 ports have a thread.
 /// - **Queues:** 64 messages, 64 requests and 64 items to forward wait for them. When a queue is full, messages are dropped, and the rest
 ///   fails as [`Overloaded`](Failure::Overloaded).
@@ -47,14 +48,14 @@ use crate::swarm::callbacks::{
 /// A receiver may also be a stream, which needs no thread: see [`message_receiver`](Self::message_receiver) and
 /// [`request_receiver`](Self::request_receiver).
 impl Handle {
-    /// Sets the handler for messages that arrive at a port (`set_receiver_handler_UD` in the paper). It replaces an earlier one.
+    /// Sets the handler for messages that arrive at a port (`set_receiver_handler_UD` in the paper).
     ///
     /// # Errors
     ///
-    /// - [`Invalid`](Failure::Invalid): the port is below 1,024.
+    /// - [`Invalid`](Failure::Invalid): the port is below 1,024, or has such a handler already.
     /// - [`Overloaded`](Failure::Overloaded): there is no thread left.
     pub async fn set_message_receiver(&self, port: u16, mut receiver: impl MessageReceiver) -> Result<(), Failure> {
-        self.set_closure(Slot::Port(port, HandlerKind::MessageReceiver), move |handle, job| {
+        self.set_closure(Slot { port, kind: HandlerKind::MessageReceiver }, move |handle, job| {
             if let Job::Message(delivery) = job {
                 receiver.receive(handle, delivery);
             }
@@ -68,7 +69,7 @@ impl Handle {
     ///
     /// The same as for [`set_message_receiver`](Self::set_message_receiver).
     pub async fn set_request_receiver(&self, port: u16, mut receiver: impl RequestReceiver) -> Result<(), Failure> {
-        self.set_closure(Slot::Port(port, HandlerKind::RequestReceiver), move |handle, job| {
+        self.set_closure(Slot { port, kind: HandlerKind::RequestReceiver }, move |handle, job| {
             if let Job::Request(ask, responder) = job {
                 receiver.receive(handle, ask, responder);
             }
@@ -109,7 +110,7 @@ impl Handle {
     }
 
     async fn set_forwarder(&self, port: u16, kind: HandlerKind, mut forwarder: impl Forwarder) -> Result<(), Failure> {
-        self.set_closure(Slot::Port(port, kind), move |handle, job| {
+        self.set_closure(Slot { port, kind }, move |handle, job| {
             if let Job::Transit(mut pending) = job {
                 let passage = forwarder.forward(handle, pending.transit.clone());
                 pending.answer(Ok(passage));
@@ -123,7 +124,7 @@ impl Handle {
     }
 
     pub(super) async fn register(&self, slot: Slot, reader: Reader) -> Result<(), Failure> {
-        slot.port().map_or(Ok(()), check_port)?;
+        check_port(slot.port)?;
         let (reply, answer) = oneshot::channel();
         self.submit(Request::Register { slot, reader, reply }).await?;
         self.wait_briefly(answer).await
@@ -136,7 +137,7 @@ impl Handle {
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn clear_handlers(&self, port: u16) -> Result<(), Failure> {
-        self.submit(Request::Clear(Some(port))).await
+        self.submit(Request::Clear(port)).await
     }
 
     /// Adds an async handler for migration and regeneration, which can fail. The returned future runs it. Spawn it, and keep it until the
@@ -145,8 +146,11 @@ impl Handle {
     /// - **[`Migration`](RangeChange::Migration)** comes for each copy, one after another: after joining, after each change of the
     ///   node's range, and when it leaves. So it also moves the data of an earlier run.
     /// - **After an error or a panic,** the call is repeated with growing pauses. A migration is repeated until it succeeds, and a
-    ///   regeneration five times. The new owner waits for five attempts, and a minute at most.
+    ///   regeneration five times. The new owner waits for five attempts, as long as data flows: in each minute, this node must send a message
+    ///   or get an answer.
     /// - **[`leave`](Self::leave)** ends with one more migration. If that finds data, it cannot send it, and `leave` fails.
+    ///
+    /// Send through a handle [`without_anonymity`](Self::without_anonymity), because a node that leaves has no anonymous paths.
     ///
     /// The range may return to this node at any time, and the handler's own request then arrives here. So take a value out before you
     /// send it, and put it back if that fails. [Data at addresses](crate#data-at-addresses) has an example.
@@ -159,28 +163,30 @@ impl Handle {
         F: AsyncFn(RangeChange) -> Result<(), E>,
         E: Display,
     {
-        let (runner, task) = RangeRunner::new(self.shared.clone());
+        Ok(self.add_range_task(TaskKind::Async).await?.run(handler))
+    }
+
+    async fn add_range_task(&self, kind: TaskKind) -> Result<RangeRunner, Failure> {
+        let (runner, task) = RangeRunner::new(self.shared.clone(), kind);
         let (reply, answer) = oneshot::channel();
         self.submit(Request::AddRangeTask { task, reply }).await?;
         self.wait_briefly(answer).await?;
-        Ok(runner.run(handler))
+        Ok(runner)
     }
 
-    /// Sets the handler for ranges that moved to another node (`set_migrat_handler` in the paper). It sends their data to the new owner.
+    /// Sets the handler that sends data to its new owners (`set_migrat_handler` in the paper). It replaces an earlier one.
     ///
-    /// Messages into the range already reach the new owner, also those from the handler. The migration is complete when the handler
-    /// returns. Up to 1,024 ranges wait for it.
+    /// It gets the migrations of [`handle_ranges`](Self::handle_ranges) on a thread, so it may block. Each names all addresses that this
+    /// node does not own. Its handle is one [`without_anonymity`](Self::without_anonymity).
     ///
-    /// It is called once for each range, and can fail only by a panic. For data that must not get lost, use
-    /// [`handle_ranges`](Self::handle_ranges).
+    /// The migration is complete when the handler returns. If it panics, it is called again. It is not called once the node has left.
     ///
     /// # Errors
     ///
     /// [`Overloaded`](Failure::Overloaded) if there is no thread for it.
     pub async fn set_migration_handler(&self, mut handler: impl MigrationHandler) -> Result<(), Failure> {
-        self.set_closure(Slot::Migration, move |handle, job| {
-            if let Job::Range(RangeWork::Migration(migration), _) = job {
-                let _running = RunningMigration::record(&handle.shared, &migration);
+        self.set_range_closure(TaskKind::MigrationClosure, move |handle, change| {
+            if let RangeChange::Migration(migration) = change {
                 handler.migrate(handle, migration);
             }
         })
@@ -188,18 +194,29 @@ impl Handle {
     }
 
     /// Sets the handler for ranges whose owner died (`set_regen_handler` in the paper). It runs on the new owner and on all secondary
-    /// owners, who send it their copies of the data.
+    /// owners, who send it their copies of the data. Thread and handle are as for a [migration](Self::set_migration_handler).
     ///
     /// # Errors
     ///
     /// The same as for [`set_migration_handler`](Self::set_migration_handler).
     pub async fn set_regeneration_handler(&self, mut handler: impl RegenerationHandler) -> Result<(), Failure> {
-        self.set_closure(Slot::Regeneration, move |handle, job| {
-            if let Job::Range(RangeWork::Regeneration(regeneration), _) = job {
+        self.set_range_closure(TaskKind::RegenerationClosure, move |handle, change| {
+            if let RangeChange::Regeneration(regeneration) = change {
                 handler.regenerate(handle, regeneration);
             }
         })
         .await
+    }
+
+    async fn set_range_closure(
+        &self,
+        kind: TaskKind,
+        closure: impl FnMut(&Handle, RangeChange) + Send + 'static,
+    ) -> Result<(), Failure> {
+        let handler = adapt_closure(self.clone().without_anonymity(), kind, closure)?;
+        let runner = self.add_range_task(kind).await?;
+        self.shared.spawn(runner.run(handler).boxed());
+        Ok(())
     }
 
     /// Removes the two handlers for ranges that the calls above have set. Waiting ranges count as complete.
@@ -208,12 +225,6 @@ impl Handle {
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub async fn clear_range_handlers(&self) -> Result<(), Failure> {
-        self.submit(Request::Clear(None)).await
-    }
-
-    /// Reports that a range handler has returned. The report follows the messages that the handler sent.
-    pub(crate) fn release_range_work(&self, pending: Arc<PendingRange>) {
-        // If the behaviour is gone, nobody needs the report.
-        let _ = futures::executor::block_on(self.submit(Request::ReleaseRangeWork(pending)));
+        self.submit(Request::ClearRangeClosures).await
     }
 }

@@ -127,8 +127,8 @@ impl Handle {
         }
     }
 
-    /// Leaves the network. Returns once another node owns this node's addresses and the migration handler has sent their data, after
-    /// about a minute at the latest.
+    /// Leaves the network. Returns once another node owns this node's addresses and the migration handler has sent their data. That
+    /// lasts as long as data flows. After a minute without any, it fails.
     ///
     /// It first closes all [connections](crate::net), and waits up to 2 s until their other ends know. **Bytes that need longer
     /// are lost,** so prefer [`shutdown`](Self::shutdown). The program may drop the swarm when the call returns. If it keeps
@@ -159,7 +159,7 @@ impl Handle {
         if has_closure { left } else { Ok(()) }
     }
 
-    /// Returns whether the program has a handler for migrations, so that leaving may take a minute.
+    /// Returns whether the program has a handler for migrations, so that leaving may take long.
     pub(crate) fn migrates_data(&self) -> bool {
         self.shared.migrates_data.load(Ordering::Relaxed)
     }

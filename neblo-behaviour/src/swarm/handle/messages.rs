@@ -128,28 +128,27 @@ impl Handle {
         (Request::Run { token, command, pending: Pending::Once(reply) }, response)
     }
 
-    /// Returns a stream of the messages that arrive at a port. It replaces an earlier receiver of messages.
+    /// Returns a stream of the messages that arrive at a port.
     ///
     /// Up to 64 messages wait for your program. After that, the neighbour with the most waiting messages loses one.
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid): the port is below 1,024.
+    /// [`Invalid`](Failure::Invalid): the port is below 1,024, or has such a receiver already.
     pub async fn message_receiver(&self, port: u16) -> Result<Messages, Failure> {
-        self.receive(Slot::Port(port, HandlerKind::MessageReceiver)).await.map(Messages)
+        self.receive(Slot { port, kind: HandlerKind::MessageReceiver }).await.map(Messages)
     }
 
-    /// Returns a stream of the requests that arrive at a port, each with a [`Responder`](crate::Responder). It replaces an earlier
-    /// receiver of requests.
+    /// Returns a stream of the requests that arrive at a port, each with a [`Responder`](crate::Responder).
     ///
     /// Up to 64 requests wait for your program. After that, one of the neighbour with the most waiting requests fails as
     /// [`Overloaded`](Failure::Overloaded).
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid): the port is below 1,024.
+    /// [`Invalid`](Failure::Invalid): the port is below 1,024, or has such a receiver already.
     pub async fn request_receiver(&self, port: u16) -> Result<Requests, Failure> {
-        self.receive(Slot::Port(port, HandlerKind::RequestReceiver)).await.map(Requests)
+        self.receive(Slot { port, kind: HandlerKind::RequestReceiver }).await.map(Requests)
     }
 
     async fn receive(&self, slot: Slot) -> Result<Jobs, Failure> {

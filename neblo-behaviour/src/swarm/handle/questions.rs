@@ -45,7 +45,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// [`Invalid`](Failure::Invalid): the port is below 1,024.
+    /// [`Invalid`](Failure::Invalid): the port is below 1,024, or a store or another receiver of requests uses it.
     pub async fn answer<F, T>(&self, port: u16, handler: F) -> Result<impl Future<Output = ()> + use<F, T>, Failure>
     where
         F: AsyncFn(Vec<u8>) -> Option<T>,

@@ -26,11 +26,12 @@ impl fmt::Debug for Jobs {
 
 impl Drop for Jobs {
     fn drop(&mut self) {
+        self.queue.close();
         self.shared.note(|notes| notes.unregistered.push(self.id));
     }
 }
 
-/// A stream of the messages (UD) that arrive at a port. It ends when another receiver replaces it, or when the node shuts down.
+/// A stream of the messages (UD) that arrive at a port. It ends when its port is cleared, or when the node shuts down.
 #[derive(Debug)]
 pub struct Messages(pub(super) Jobs);
 
@@ -42,7 +43,7 @@ impl Stream for Messages {
     }
 }
 
-/// A stream of the requests (REQ) that arrive at a port, each with its [`Responder`]. It ends when another receiver replaces it, or
+/// A stream of the requests (REQ) that arrive at a port, each with its [`Responder`]. It ends when its port is cleared, or
 /// when the node shuts down.
 #[derive(Debug)]
 pub struct Requests(pub(super) Jobs);

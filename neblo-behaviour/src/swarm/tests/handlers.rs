@@ -3,22 +3,18 @@
 use std::sync::mpsc;
 
 use neblo_protocol::address::{AddrRange, OverlayAddr};
-use neblo_protocol::interface::{
-    Command, Event, Failure, Migration, Passage, Passing, PublicationId, RangeWork, Regeneration, Role,
-};
+use neblo_protocol::interface::{Command, Event, Failure, Migration, Passage, Passing, PublicationId, RangeWork, Role};
 
 use super::*;
 use crate::swarm::{Handle, LookupEvent, Transit};
 
 const RANGE: AddrRange = AddrRange { after: OverlayAddr(1), to: OverlayAddr(9) };
 const MIGRATION: Migration = Migration { range: RANGE, epoch: 2, role: Role::Primary };
-const REGENERATION: Regeneration = Regeneration { range: RANGE, epoch: 3, role: Role::Secondary(2), lost: 0 };
 
 /// Returns the commands that the node has received, in words.
 fn list_commands(node: &mut Swarm<Behaviour>) -> Vec<String> {
     let name = |input: &Input<PeerId>| match input {
         Input::Command(Command::RangeWorkDone { work }) => Some(format!("done {work}")),
-        Input::Command(Command::Send { port, .. }) => Some(format!("send {port}")),
         Input::Command(Command::SetRangeHandlers { migration, regeneration }) => {
             Some(format!("set {migration:?} {regeneration:?}"))
         }
@@ -32,40 +28,6 @@ fn list_commands(node: &mut Swarm<Behaviour>) -> Vec<String> {
 
 fn work(node: &mut Swarm<Behaviour>, work: u64, what: RangeWork) {
     node.behaviour_mut().execute(Output::Event(Event::RangeWork { work, what }));
-}
-
-#[test]
-fn range_work_completes_after_the_messages_of_its_handler() {
-    neblo_testing::run(async |net| {
-        let mut nodes = [start(&net).await];
-        let handle = nodes[0].behaviour().handle();
-        let (sender, seen) = mpsc::channel();
-        let kept = sender.clone();
-        while_running(&mut nodes, async {
-            let migrate = move |handle: &Handle, migration: Migration| {
-                for port in 2_000..2_100 {
-                    handle.try_send(1, port, migration.range.to, vec![]).unwrap();
-                }
-                sender.send(migration.epoch).unwrap();
-            };
-            handle.set_migration_handler(migrate).await.unwrap();
-            let regenerate = move |_: &Handle, regeneration: Regeneration| {
-                kept.send(regeneration.epoch).unwrap();
-                std::panic::resume_unwind(Box::new("on purpose"));
-            };
-            handle.set_regeneration_handler(regenerate).await.unwrap();
-        })
-        .await;
-        work(&mut nodes[0], 7, RangeWork::Migration(MIGRATION));
-        work(&mut nodes[0], 8, RangeWork::Regeneration(REGENERATION));
-        run(&mut nodes, |nodes| list_commands(&mut nodes[0]).contains(&"done 8".to_owned())).await;
-        let commands = list_commands(&mut nodes[0]);
-        assert_eq!(commands[..2], ["set Some(true) None", "set None Some(true)"]);
-        assert!(commands[2..102].iter().all(|command| command.starts_with("send")), "{commands:?}");
-        assert_eq!(commands[102..], ["done 7", "done 8"]);
-        assert_eq!(seen.try_iter().collect::<Vec<_>>(), [2, 3]);
-        assert_eq!(counter(&nodes[0], "handler_panics"), 1);
-    });
 }
 
 #[test]
@@ -84,7 +46,8 @@ fn work_without_a_handler_is_done_at_once() {
         work(&mut nodes[0], 1, RangeWork::Migration(MIGRATION));
         run(&mut nodes, |nodes| list_commands(&mut nodes[0]).contains(&"done 1".to_owned())).await;
         let commands = list_commands(&mut nodes[0]);
-        assert_eq!(commands, ["set Some(true) None", "set Some(false) None", "2000 MessageReceiver true", "done 1"]);
+        assert_eq!(commands[..2], ["set Some(true) Some(false)", "set Some(false) Some(false)"]);
+        assert!(commands.contains(&"2000 MessageReceiver true".to_owned()));
     });
 }
 

@@ -2,13 +2,15 @@
 
 mod overlay;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::StreamExt;
 use futures::executor::block_on;
 use futures::future::join_all;
-use neblo_behaviour::{AddrRange, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
+use futures::{FutureExt, StreamExt};
+use neblo_behaviour::{AddrRange, Ask, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use self::overlay::{GET, PUT, store_values};
 use super::*;
@@ -104,7 +106,7 @@ async fn take_range_back(net: &Testnet, first: &Node) -> OverlayAddr {
 fn an_address_that_comes_back_during_its_migration_is_not_denied() {
     run(async |net| {
         let first = start_unjoined(&net).await;
-        let (release, released) = tokio::sync::watch::channel(false);
+        let (release, released) = watch::channel(false);
         let on_range = async move |change| {
             if matches!(change, RangeChange::Migration(_)) {
                 released.clone().wait_for(|is_released| *is_released).await.unwrap();
@@ -112,7 +114,7 @@ fn an_address_that_comes_back_during_its_migration_is_not_denied() {
             Ok::<_, Failure>(())
         };
         tokio::spawn(first.handle().handle_ranges(on_range).await.unwrap());
-        let deny = |_: &Handle, _: neblo_behaviour::Ask, responder: Responder| responder.respond_as_owner(None);
+        let deny = |_: &Handle, _: Ask, responder: Responder| responder.respond(None);
         first.handle().set_request_receiver(GET, deny).await.unwrap();
         let moved = take_range_back(&net, &first).await;
         net.advance(2 * MINUTE).await;
@@ -135,6 +137,151 @@ fn an_address_that_comes_back_is_changing_until_the_closure_returns() {
 
         net.wait_until(async || first.handle().owns(moved).await == Ok(Ownership::Yes)).await;
         assert!(clock.now() >= end);
+    });
+}
+
+type Values = Arc<Mutex<BTreeMap<OverlayAddr, Vec<u8>>>>;
+
+/// Keeps values with the paper's closures.
+async fn start_with_closures(net: &Testnet, values: Values) -> Node {
+    let node = start_unjoined(net).await;
+    let (stored, read, moved) = (values.clone(), values.clone(), values);
+    let on_put = move |_: &Handle, put: Ask, responder: Responder| {
+        stored.lock().insert(put.to, put.payload);
+        responder.respond(Some(vec![]));
+    };
+    let on_get = move |_: &Handle, get: Ask, responder: Responder| responder.respond(read.lock().get(&get.to).cloned());
+    let migrate = move |neblo: &Handle, migration: Migration| {
+        if migration.role != Role::Primary {
+            return;
+        }
+        let moving: Vec<_> = moved.lock().extract_if(.., |to, _| migration.range.contains(*to)).collect();
+        for (to, value) in moving {
+            block_on(neblo.ask(to, PUT, value)).unwrap();
+        }
+    };
+    node.handle().set_request_receiver(PUT, on_put).await.unwrap();
+    node.handle().set_request_receiver(GET, on_get).await.unwrap();
+    node.handle().set_migration_handler(migrate).await.unwrap();
+    node
+}
+
+/// Returns the values that lie at these addresses.
+fn create_values(addresses: &[OverlayAddr]) -> Values {
+    Arc::new(Mutex::new(addresses.iter().map(|to| (*to, to.to_string().into_bytes())).collect()))
+}
+
+#[test]
+fn a_closure_hands_over_the_values_of_an_earlier_run_and_none_is_denied() {
+    run(async |net| {
+        let addresses: Vec<OverlayAddr> = (0..20_u32).map(|number| number.to_string().as_str().into()).collect();
+        let first = start_with_closures(&net, Values::default()).await;
+        subscribe(&first, None).await;
+        let returning = start_with_closures(&net, create_values(&addresses)).await;
+        subscribe(&returning, Some(&first)).await;
+        net.advance(5 * SECOND).await;
+        let third = start_with_closures(&net, Values::default()).await;
+        subscribe(&third, Some(&first)).await;
+        expect_values(&third, &addresses).await;
+        assert_eq!(third.handle().clone().without_anonymity().ask("absent", GET, "").await, Err(Failure::Refused));
+    });
+}
+
+#[test]
+fn the_messages_of_a_closure_arrive_before_its_node_has_left() {
+    run(async |net| {
+        let [first, leaver] = start_pair(&net).await;
+        let mut arrived = first.handle().message_receiver(PUT).await.unwrap();
+        let to = leaver.handle().address().await.unwrap().unwrap();
+        let migrate = move |neblo: &Handle, migration: Migration| {
+            if migration.role == Role::Secondary(7) && migration.range.after == migration.range.to {
+                neblo.try_send(1, PUT, to, b"last".to_vec()).unwrap();
+            }
+        };
+        leaver.handle().set_migration_handler(migrate).await.unwrap();
+        leaver.handle().leave().await.unwrap();
+        assert_eq!(arrived.next().now_or_never().flatten().unwrap().payload, b"last");
+    });
+}
+
+/// Lets a node take this `time` for each of the ten requests that it sends in a migration. Returns whether it has sent them.
+async fn migrate_slowly(node: &Node, time: Duration) -> watch::Receiver<bool> {
+    let (done, is_done) = watch::channel(false);
+    let sender = node.handle().clone().without_anonymity();
+    let on_range = async move |change| {
+        if let RangeChange::Migration(Migration { range, role: Role::Primary, .. }) = change {
+            for _ in 0..if *done.borrow() { 0 } else { 10 } {
+                sender.clock().sleep(time).await;
+                sender.ask(range.to, PUT, "").await?;
+            }
+            done.send_replace(true);
+        }
+        Ok::<_, Failure>(())
+    };
+    tokio::spawn(node.handle().handle_ranges(on_range).await.unwrap());
+    is_done
+}
+
+async fn start_receiver(net: &Testnet, known: Option<&Node>) -> Node {
+    let node = start_unjoined(net).await;
+    tokio::spawn(node.handle().answer(PUT, async |_| Some("")).await.unwrap());
+    subscribe(&node, known).await;
+    node
+}
+
+#[test]
+fn joiners_wait_for_their_data_as_long_as_it_flows() {
+    run(async |net| {
+        let first = start_receiver(&net, None).await;
+        let is_sent = migrate_slowly(&first, 30 * SECOND).await;
+        let mut joiners = Vec::new();
+        for _ in 0..4 {
+            joiners.push(start_receiver(&net, Some(&first)).await);
+        }
+        net.advance(4 * MINUTE).await;
+        assert!(!*is_sent.borrow());
+        for expected in [Ownership::Changing, Ownership::Yes] {
+            for joiner in &joiners {
+                let address = joiner.handle().address().await.unwrap().unwrap();
+                assert_eq!(joiner.handle().owns(address).await, Ok(expected));
+            }
+            net.advance(2 * MINUTE).await;
+        }
+    });
+}
+
+#[test]
+fn a_node_leaves_for_as_long_as_its_data_flows() {
+    for (time, is_in_time) in [(30 * SECOND, true), (70 * SECOND, false)] {
+        run(async |net| {
+            let first = start_receiver(&net, None).await;
+            let leaver = start_receiver(&net, Some(&first)).await;
+            let is_sent = migrate_slowly(&leaver, time).await;
+            assert_eq!(leaver.handle().leave().await.is_ok(), is_in_time);
+            assert_eq!(*is_sent.borrow(), is_in_time);
+        });
+    }
+}
+
+#[test]
+fn a_second_user_of_a_port_is_refused() {
+    run(async |net| {
+        let node = start_unjoined(&net).await;
+        let handle = node.handle();
+        let is_refused = |result: Result<(), Failure>| matches!(result, Err(Failure::Invalid(_)));
+        let deny = |_: &Handle, _: Ask, _: Responder| ();
+        let requests = handle.request_receiver(PUT).await.unwrap();
+        assert!(is_refused(handle.request_receiver(PUT).await.map(drop)));
+        assert!(is_refused(handle.answer(PUT, async |question| Some(question)).await.map(drop)));
+        assert!(is_refused(handle.set_request_receiver(PUT, deny).await));
+        // Messages have a receiver of their own.
+        let _messages = handle.message_receiver(PUT).await.unwrap();
+        drop(requests);
+        handle.set_request_receiver(PUT, deny).await.unwrap();
+        assert!(is_refused(handle.set_request_receiver(PUT, deny).await));
+        assert!(is_refused(handle.request_receiver(PUT).await.map(drop)));
+        handle.clear_handlers(PUT).await.unwrap();
+        handle.request_receiver(PUT).await.unwrap();
     });
 }
 

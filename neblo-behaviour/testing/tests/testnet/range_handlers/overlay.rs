@@ -10,13 +10,14 @@ pub(crate) const GET: u16 = 2001;
 /// Call this before `subscribe`, and spawn the returned future.
 pub(crate) async fn store_values(neblo: &Handle) -> Result<impl Future<Output = ()> + use<>, Failure> {
     let values = Arc::new(Mutex::new(HashMap::<OverlayAddr, Vec<u8>>::new()));
-    let (stored, read, sender) = (values.clone(), values.clone(), neblo.clone());
+    let (stored, read) = (values.clone(), values.clone());
+    let sender = neblo.clone().without_anonymity(); // a node that leaves has no anonymous paths
     let on_put = move |_: &Handle, put: Ask, responder: Responder| {
         stored.lock().unwrap().entry(put.to).or_insert(put.payload);
-        responder.respond_as_owner(Some(vec![]));
+        responder.respond(Some(vec![]));
     };
     let on_get = move |_: &Handle, get: Ask, responder: Responder| {
-        responder.respond_as_owner(read.lock().unwrap().get(&get.to).cloned());
+        responder.respond(read.lock().unwrap().get(&get.to).cloned());
     };
     let on_range = async move |change| {
         let RangeChange::Migration(Migration { range, role: Role::Primary, .. }) = change else {
