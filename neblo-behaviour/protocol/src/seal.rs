@@ -10,6 +10,7 @@ use rand::Rng;
 use super::codec::{Blob, Wire, from_bytes, to_bytes};
 use super::context::{Contact, Part, Peer, Sink, Time};
 use super::cost::JoinCost;
+use crate::address::OverlayAddr;
 
 /// Bytes that sealing adds: an ephemeral X25519 key and a tag (Noise pattern N).
 pub const SEAL_OVERHEAD: usize = 32 + 16;
@@ -55,6 +56,13 @@ pub trait Keys<P: Peer>: Send {
     ///
     /// Returns `None` while it is being computed. The first call starts the computation.
     fn find_join_proof(&self, cost: &JoinCost, week: u64) -> Option<u64>;
+
+    /// Returns this node's own place on the ring of a network (design D1). Only its secret key reveals it.
+    ///
+    /// With `None`, the node draws a place each time.
+    fn derive_place(&self, _network: &str) -> Option<OverlayAddr> {
+        None
+    }
 
     /// Signs with this node's identity, in at most 96 bytes.
     fn sign(&self, message: &[u8]) -> Vec<u8>;

@@ -240,7 +240,7 @@ impl Simulation {
         peer
     }
 
-    /// Restarts a dead host with the same identity and no other state.
+    /// Restarts a dead host with the same identity and place, and no other state.
     ///
     /// If it died without closing its connections, its peers notice the restart when it contacts them, or after 10 s.
     pub fn restart(&mut self, peer: u32, config: Config) {
@@ -248,8 +248,9 @@ impl Simulation {
             self.kill(peer);
         }
         self.mark_connections_stale(peer);
-        let (config, keys) = self.config_and_keys(peer, config);
+        let (config, mut keys) = self.config_and_keys(peer, config);
         let host = &mut self.hosts[peer as usize];
+        keys.place = host.node.address();
         host.node = Node::new(peer, config, keys, &mut host.rng);
         host.life += 1;
         host.alive = true;

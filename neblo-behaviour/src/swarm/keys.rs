@@ -7,6 +7,7 @@ use chacha20::cipher::{KeyIvInit, StreamCipher};
 use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use libp2p_identity::{Keypair, PeerId, PublicKey};
+use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::cost::JoinCost;
 use neblo_protocol::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 use rand::Rng;
@@ -156,6 +157,12 @@ impl Keys<PeerId> for SwarmKeys {
     /// A separate thread computes the proof.
     fn find_join_proof(&self, cost: &JoinCost, week: u64) -> Option<u64> {
         self.proofs.get(|| self.identity(), cost, week)
+    }
+
+    fn derive_place(&self, network: &str) -> Option<OverlayAddr> {
+        let identity = self.keypair.to_protobuf_encoding().ok()?;
+        let key = blake3::derive_key("neblo 1 ring place", &[&identity, network.as_bytes()].concat());
+        key.first_chunk().copied().map(OverlayAddr::from_bytes)
     }
 
     fn sign(&self, message: &[u8]) -> Vec<u8> {

@@ -154,7 +154,7 @@ impl<P: Peer> Node<P> {
         part!(self, step, |ctx| self.subgroups.on_peer_unreachable(ctx, peer));
         if self.ring.is_asked_to_let_in(peer) {
             // This node cannot dial the owner of its new address. Try another address.
-            self.enter_ring(step);
+            self.enter_ring_elsewhere(step);
         }
     }
 

@@ -228,7 +228,7 @@ impl<P: Peer> Node<P> {
         *vain_searches = if is_vain { *vain_searches + u8::from(may_give_up) } else { 0 };
         if *vain_searches >= MAX_VAIN_SEARCHES {
             self.abandon_range();
-            return self.enter_ring(step);
+            return self.enter_ring_elsewhere(step);
         }
         if let Some(lost) = self.other_rings.next_lost() {
             // It may not have noticed that the two lost each other.

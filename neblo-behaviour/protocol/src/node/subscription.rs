@@ -19,6 +19,8 @@ use crate::ring::Principal;
 const LOCATE_THROUGH_ONE_WITHIN: Duration = Duration::from_secs(2);
 /// Failed attempts for each known peer before joining fails.
 const ATTEMPTS_PER_PEER: usize = 6;
+/// How many of them go to the node's own place. The others go to random addresses.
+const ATTEMPTS_AT_OWN_PLACE: usize = 3;
 /// Number of known peers to ask at once: first one, then more each time. Tuned by hand: four questions reach all of them.
 const ASKED_AT_ONCE: [usize; 4] = [1, 4, 11, 16];
 /// How long a former member looks for a ring before it creates one, if nobody answers.
@@ -85,6 +87,8 @@ pub(super) struct Subscription<P> {
     failed_attempts: FailedAttempts,
     /// Time at which the address was drawn.
     drawn_at: Time,
+    /// Whether that address lies at this node's own place.
+    is_at_own_place: bool,
     /// Whether the application wants this node to be a member.
     pub(super) wanted: bool,
     /// Commands to leave that wait until the ring allows it.
@@ -155,19 +159,36 @@ impl<P: Peer> Node<P> {
         self.start_subscription(step, token, Vec::new(), known);
     }
 
-    /// Joins through the known peers with a new address. Without any, creates a ring.
+    /// Joins through the known peers, at this node's own place. Without any, creates a ring.
     pub(super) fn enter_ring(&mut self, step: &mut Step<'_, P>) {
-        let me = self.draw_place(step);
+        // The owner of a client's address becomes its gateway, and that must be another member after a failure.
+        let place = self.keys.derive_place(&self.config.network).filter(|_| !self.ring_client.is_wanted());
+        self.enter_ring_at(step, place);
+    }
+
+    /// Joins at a random address, because this node cannot join at its last one.
+    pub(super) fn enter_ring_elsewhere(&mut self, step: &mut Step<'_, P>) {
+        self.enter_ring_at(step, None);
+    }
+
+    fn enter_ring_at(&mut self, step: &mut Step<'_, P>, place: Option<OverlayAddr>) {
+        let me = self.draw_principal(step, place);
         match self.known_peers.is_empty() {
             true => part!(self, step, keyless | ctx | self.ring.create_ring(ctx, me)),
             false => part!(self, step, keyless | ctx | self.ring.join(ctx, me)),
         }
     }
 
-    /// Draws a new address and incarnation (design D1).
-    fn draw_place(&mut self, step: &mut Step<'_, P>) -> Principal<P> {
-        let address = OverlayAddr::from_bytes(random_bytes(step.rng));
+    /// Draws a new incarnation, and an address: at `place`, or else anywhere (design D1).
+    ///
+    /// Each address at a place lies a little after the earlier ones, because it grows with the time. So no address returns, and its
+    /// owner is never an earlier membership of this node that others still list.
+    fn draw_principal(&mut self, step: &mut Step<'_, P>, place: Option<OverlayAddr>) -> Principal<P> {
+        let random = OverlayAddr::from_bytes(random_bytes(step.rng));
         let incarnation = u64::from_be_bytes(random_bytes(step.rng));
+        let offset = (u128::from(step.unix) << 16) | (random.0 & 0xffff);
+        let address = place.map_or(random, |place| place.offset(offset));
+        self.subscription.is_at_own_place = place.is_some();
         self.subscription.failed_attempts.for_address = 0;
         self.subscription.drawn_at = step.now;
         self.fingers.clear();
@@ -187,17 +208,18 @@ impl<P: Peer> Node<P> {
             return if gives_up && self.subscription.may_create_ring {
                 self.enter_own_ring(step)
             } else {
-                self.enter_ring(step)
+                self.enter_ring_elsewhere(step)
             };
         }
         let failed = &self.subscription.failed_attempts;
         if failed.total >= ATTEMPTS_PER_PEER * peers {
             return self.on_join_failed(step);
         }
-        if failed.for_address >= peers || step.now.since(self.subscription.drawn_at) > JOIN_WITHIN {
+        let attempts = if self.subscription.is_at_own_place { ATTEMPTS_AT_OWN_PLACE } else { 1 };
+        if failed.for_address >= attempts * peers || step.now.since(self.subscription.drawn_at) > JOIN_WITHIN {
             // No known peer finds the owner, or the owner does not accept this peer. It may be dead, and its heir not sure of the
             // range yet. Another address may work.
-            return self.enter_ring(step);
+            return self.enter_ring_elsewhere(step);
         }
         let number = self.next_number();
         let query = &mut self.subscription.query;
@@ -312,7 +334,7 @@ impl<P: Peer> Node<P> {
     fn enter_own_ring(&mut self, step: &mut Step<'_, P>) {
         self.subscription.failed_attempts = FailedAttempts::default();
         self.subscription.query = OwnerQuery::default();
-        let me = self.draw_place(step);
+        let me = self.draw_principal(step, self.keys.derive_place(&self.config.network));
         part!(self, step, keyless | ctx | self.ring.create_ring(ctx, me));
     }
 
@@ -346,7 +368,7 @@ impl<P: Peer> Node<P> {
         self.refresh_soon(step);
     }
 
-    /// Rejoins with a new address after losing all neighbours.
+    /// Rejoins after losing all neighbours.
     pub(super) fn on_isolated(&mut self, step: &mut Step<'_, P>) {
         if self.subscription.wanted {
             Self::emit(step, Event::Isolated);

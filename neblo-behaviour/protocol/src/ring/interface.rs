@@ -56,7 +56,7 @@ pub enum RingEvent<P> {
     Left,
     /// This member has lost all neighbours.
     Isolated,
-    /// This small ring merges into another one. Join that ring through this member, with a new address. [`RingEvent::HandedOver`]
+    /// This small ring merges into another one. Join that ring through this member. [`RingEvent::HandedOver`]
     /// follows for the old range.
     Dissolved(Contact<P>),
     /// A member to remember as a known peer.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use rand::Rng;
 
 use super::trace::Trace;
+use crate::address::OverlayAddr;
 use crate::codec::from_bytes;
 use crate::cost::JoinCost;
 use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest};
@@ -22,6 +23,8 @@ pub struct StandInKeys {
     finds_proofs: Arc<AtomicBool>,
     /// Number of messages sealed so far.
     sealed: AtomicU64,
+    /// Its place on the ring. A first start has none, so that each seed draws another ring.
+    pub place: Option<OverlayAddr>,
 }
 
 impl StandInKeys {
@@ -32,7 +35,7 @@ impl StandInKeys {
 
     /// Creates the keys of a peer that finds its proofs of work while `finds_proofs` is set.
     pub fn with_proofs(peer: u32, finds_proofs: Arc<AtomicBool>) -> Self {
-        Self { peer, finds_proofs, sealed: AtomicU64::new(0) }
+        Self { peer, finds_proofs, sealed: AtomicU64::new(0), place: None }
     }
 
     /// Reads a sealed request to the leader without its key.
@@ -145,6 +148,10 @@ impl Keys<u32> for StandInKeys {
     fn find_join_proof(&self, cost: &JoinCost, week: u64) -> Option<u64> {
         let finds_proofs = cost.bits() == 0 || self.finds_proofs.load(Ordering::Relaxed);
         finds_proofs.then(|| cost.find_proof(&self.identity(), week, 0, u64::MAX)).flatten()
+    }
+
+    fn derive_place(&self, _network: &str) -> Option<OverlayAddr> {
+        self.place
     }
 
     fn sign(&self, message: &[u8]) -> Vec<u8> {
