@@ -18,6 +18,7 @@ mod range_runner;
 mod range_tasks;
 mod running_migration;
 mod threads;
+mod unanswered;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -36,11 +37,12 @@ pub use self::handlers::{Forwarder, MessageReceiver, MigrationHandler, Regenerat
 pub(crate) use self::jobs::{Arrival, Job};
 pub use self::jobs::{Ask, Delivery, Responder, Transit};
 use self::jobs::{PendingRange, PendingTransit};
-pub(crate) use self::range_closures::adapt_closure;
+pub(crate) use self::range_closures::ClosureAdapter;
 pub use self::range_runner::RangeChange;
 pub(crate) use self::range_runner::{LEFTOVER_CHECK_WITHIN, RangeRunner};
 pub(crate) use self::range_tasks::{LeftoverChecks, Position, RangeTask, RangeTasks, TaskKind};
 use self::threads::{Closure, Worker};
+pub(crate) use self::unanswered::{Unanswered, UnansweredRequest};
 
 /// Ports with a thread. Closures on further ports are refused as overloaded.
 const MAX_WORKERS: usize = 256;

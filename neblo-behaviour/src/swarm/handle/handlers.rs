@@ -9,8 +9,8 @@ use neblo_protocol::node::check_port;
 
 use super::{Handle, Request};
 use crate::swarm::callbacks::{
-    Forwarder, Job, MessageReceiver, MigrationHandler, RangeChange, RangeRunner, Reader, RegenerationHandler,
-    RequestReceiver, Slot, TaskKind, adapt_closure,
+    ClosureAdapter, Forwarder, Job, MessageReceiver, MigrationHandler, RangeChange, RangeRunner, Reader,
+    RegenerationHandler, RequestReceiver, Slot, TaskKind,
 };
 
 /// # Advanced: handlers
@@ -179,7 +179,8 @@ impl Handle {
     /// It gets the migrations of [`handle_ranges`](Self::handle_ranges) on a thread, so it may block. Each names all addresses that this
     /// node does not own. Its handle is one [`without_anonymity`](Self::without_anonymity).
     ///
-    /// The migration is complete when the handler returns. If it panics, it is called again. It is not called once the node has left.
+    /// The migration is complete when the handler returns, and has seen an answer to each of its requests. Otherwise, or after a panic, it
+    /// is called again, and [`leave`](Self::leave) fails unless that helps. It is not called once the node has left.
     ///
     /// # Errors
     ///
@@ -213,9 +214,9 @@ impl Handle {
         kind: TaskKind,
         closure: impl FnMut(&Handle, RangeChange) + Send + 'static,
     ) -> Result<(), Failure> {
-        let handler = adapt_closure(self.clone().without_anonymity(), kind, closure)?;
+        let adapter = ClosureAdapter::start(self.clone().without_anonymity(), kind, closure)?;
         let runner = self.add_range_task(kind).await?;
-        self.shared.spawn(runner.run(handler).boxed());
+        self.shared.spawn(runner.run(move |change| adapter.clone().call(change).boxed()).boxed());
         Ok(())
     }
 

@@ -124,7 +124,8 @@ impl Handle {
         let token = guard.token;
         let (reply, answer) = oneshot::channel();
         let command = Command::Request { token, recipients, port, to, payload, timeout };
-        let response = ResponseHandle::new(answer, guard, timeout.saturating_add(self.polled_within));
+        let mut response = ResponseHandle::new(answer, guard, timeout.saturating_add(self.polled_within));
+        response.unanswered = self.unanswered.as_ref().map(|all| all.add((recipients, port, to)));
         (Request::Run { token, command, pending: Pending::Once(reply) }, response)
     }
 

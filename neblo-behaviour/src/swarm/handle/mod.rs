@@ -96,6 +96,7 @@ pub(crate) use self::service::NO_EXPIRY;
 pub(crate) use self::service_link::check_name;
 pub(crate) use self::watcher::{Facts, Sleeps};
 
+use super::callbacks::Unanswered;
 use super::crowd::{PauseRule, Trust};
 use super::shared::Shared;
 
@@ -153,6 +154,8 @@ pub struct Handle {
     pub(crate) polled_within: Duration,
     /// Time limit for joining a network.
     pub(crate) joined_within: Duration,
+    /// The requests without an answer, if this is the handle of a range closure.
+    pub(crate) unanswered: Option<Unanswered>,
 }
 
 impl fmt::Debug for Handle {
@@ -185,6 +188,7 @@ impl Handle {
             dial_pause: PauseRule::default(),
             polled_within: DEFAULT_DEADLINE,
             joined_within: JOINED_WITHIN,
+            unanswered: None,
         }
     }
 }

@@ -6,6 +6,7 @@ use futures::channel::oneshot;
 use neblo_protocol::interface::{Answer, Failure};
 
 use super::commands::CancelGuard;
+use crate::swarm::callbacks::UnansweredRequest;
 
 /// A request that waits for its response (`RES_wait` and `RES_test` in the paper). Dropping it cancels the request.
 ///
@@ -16,6 +17,8 @@ pub struct ResponseHandle {
     guard: CancelGuard,
     /// A polled swarm answers within this time.
     within: Duration,
+    /// Set if a range closure has sent it.
+    pub(super) unanswered: Option<UnansweredRequest>,
 }
 
 impl ResponseHandle {
@@ -24,7 +27,7 @@ impl ResponseHandle {
         guard: CancelGuard,
         within: Duration,
     ) -> Self {
-        Self { answer, guard, within }
+        Self { answer, guard, within, unanswered: None }
     }
 
     /// Waits for the response and returns it.
@@ -38,7 +41,7 @@ impl ResponseHandle {
             return Err(Failure::NotPolled);
         };
         self.guard.disarm();
-        to_response(answer.unwrap_or(Err(Failure::Closed)))
+        self.to_response(answer.unwrap_or(Err(Failure::Closed)))
     }
 
     /// Returns the response or the failure if it has arrived, and `None` otherwise. Later calls return [`Closed`](Failure::Closed).
@@ -49,13 +52,16 @@ impl ResponseHandle {
             Err(_) => Err(Failure::Closed),
         };
         self.guard.disarm();
-        Some(to_response(answer))
+        Some(self.to_response(answer))
     }
-}
 
-fn to_response(answer: Result<Answer, Failure>) -> Result<Vec<u8>, Failure> {
-    match answer? {
-        Answer::Response(payload) => Ok(payload),
-        _ => Err(Failure::Closed),
+    fn to_response(&self, answer: Result<Answer, Failure>) -> Result<Vec<u8>, Failure> {
+        if let (Some(request), Ok(_) | Err(Failure::Refused)) = (&self.unanswered, &answer) {
+            request.record_answer();
+        }
+        match answer? {
+            Answer::Response(payload) => Ok(payload),
+            _ => Err(Failure::Closed),
+        }
     }
 }

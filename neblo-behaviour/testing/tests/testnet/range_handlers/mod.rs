@@ -354,6 +354,30 @@ fn leave_fails_if_a_closure_is_too_slow_or_panics() {
 }
 
 #[test]
+fn leave_fails_unless_a_closures_request_gets_an_answer_in_the_end() {
+    for is_received in [true, false] {
+        run(async |net| {
+            let [first, leaver] = start_pair(&net).await;
+            let to = leaver.handle().address().await.unwrap().unwrap();
+            let migrate = move |neblo: &Handle, migration: Migration| {
+                if migration.role == Role::Primary && migration.range.contains(to) {
+                    let _ignored = block_on(neblo.ask(to, PUT, "value"));
+                }
+            };
+            leaver.handle().set_migration_handler(migrate).await.unwrap();
+            let receiving = async {
+                net.advance(5 * SECOND).await;
+                if is_received {
+                    tokio::spawn(first.handle().answer(PUT, async |_| Some("")).await.unwrap());
+                }
+            };
+            let (left, ()) = tokio::join!(leaver.handle().leave(), receiving);
+            assert_eq!(left.is_ok(), is_received, "{left:?}");
+        });
+    }
+}
+
+#[test]
 fn a_node_learns_where_its_old_data_belongs_and_repeats_a_failed_migration() {
     run(async |net| {
         let [_first, node] = start_pair(&net).await;
