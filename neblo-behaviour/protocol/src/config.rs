@@ -35,7 +35,8 @@ pub struct Config {
     pub return_way: ReturnWay,
     /// Bytes a second that this node forwards for one neighbour. A burst of one second's worth is allowed.
     ///
-    /// Each message and request counts with 512 bytes more than its size. Beyond the limit, the node drops messages and answers
+    /// Each message and request counts with 512 bytes more than its size. Once a request has a response, only those 512 bytes count.
+    /// Beyond the limit, the node drops messages and answers
     /// requests with `Overloaded`. Default 4 MiB, tuned by hand. This is half of the queue to one neighbour, so no other neighbour
     /// fills it alone.
     pub carry_rate: u64,

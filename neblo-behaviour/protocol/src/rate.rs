@@ -105,6 +105,13 @@ impl<K: Ord + Copy> Rates<K> {
         self.buckets.get(&from).is_none_or(|bucket| bucket.level(now, self.limit) >= PARTS)
     }
 
+    /// Returns tokens to the bucket of `from`.
+    pub(crate) fn give_back(&mut self, from: K, tokens: u64) {
+        if let Some(bucket) = self.buckets.get_mut(&from) {
+            bucket.give_back(tokens);
+        }
+    }
+
     /// Takes `cost` tokens for `from`. Returns false if there are too few.
     pub(crate) fn take(&mut self, now: Time, from: K, cost: u64) -> bool {
         let limit = self.limit;

@@ -86,6 +86,7 @@ impl<P: Peer> Messaging<P> {
         to: P,
     ) -> Option<()> {
         let (since, until, subject) = (ctx.now, ctx.now + wait_of(request), request.subject());
+        let len = request.payload.len();
         match return_path {
             ReturnPath::Own(id) if self.return_way == ReturnWay::Onions => {
                 let attempt = self.next_number();
@@ -95,7 +96,7 @@ impl<P: Peer> Messaging<P> {
                 self.set_sent(*id, Sent::Onion { attempt, to });
             }
             ReturnPath::Own(id) => {
-                let track = Track { from: None, previous_id: *id, to, since, until, subject };
+                let track = Track { from: None, previous_id: *id, to, since, until, subject, len };
                 request.track = self.tracks.add(ctx, track)?;
                 self.set_sent(*id, Sent::Track(request.track));
             }
@@ -108,7 +109,7 @@ impl<P: Peer> Messaging<P> {
                 for old in self.tracks.make_room(*peer) {
                     self.send_response(ctx, old.return_path(), Err(Failure::Overloaded));
                 }
-                let track = Track { from: Some(*peer), previous_id: *previous_id, to, since, until, subject };
+                let track = Track { from: Some(*peer), previous_id: *previous_id, to, since, until, subject, len };
                 request.track = self.tracks.add(ctx, track)?;
             }
         }
@@ -152,6 +153,10 @@ impl<P: Peer> Messaging<P> {
         let (return_path, subject, until) = match key {
             ReturnKey::Track(track) => {
                 let Some(track) = self.tracks.take(from, track) else { return };
+                if let Some(previous) = track.from.filter(|_| response.is_ok()) {
+                    // The request has left all queues, and its owner has wanted it.
+                    self.rates.give_back(previous, track.len as u64);
+                }
                 (track.return_path(), track.subject, track.until)
             }
             ReturnKey::Onion(onion) => {

@@ -34,6 +34,8 @@ pub(super) struct Track<P> {
     pub(super) until: Time,
     /// The request's port and address, for forwarders of the response.
     pub(super) subject: Subject,
+    /// The length of its payload.
+    pub(super) len: usize,
 }
 
 impl<P: Copy> Track<P> {
@@ -148,7 +150,7 @@ mod tests {
         for at in 0..3 * MAX_PER_NEIGHBOUR as u64 {
             let now = Time(at);
             ended.extend(tracks.make_room(1).into_iter().map(|track| track.previous_id));
-            let track = Track { from: Some(1), previous_id: at, to: 2, since: now, until: now, subject };
+            let track = Track { from: Some(1), previous_id: at, to: 2, since: now, until: now, subject, len: 0 };
             let mut ctx = Ctx { now, unix: 0, rng: &mut rng, out: &mut Outputs::<_, Messaging<u32>>::default() };
             assert!(tracks.add(&mut ctx, track).is_some(), "{at}");
         }
