@@ -31,6 +31,11 @@ pub struct IdealRing {
 impl IdealRing {
     /// Creates a ring of `n` peers, more than eight. Their fingers have the relative width `delta`.
     pub fn new(seed: u64, n: u32, delta: f64) -> Self {
+        Self::with_fingers(seed, n, &Fingers::new(delta))
+    }
+
+    /// Creates a ring like [`new`](Self::new), whose peers each begin with a copy of these empty fingers.
+    pub fn with_fingers(seed: u64, n: u32, empty: &Fingers<u32>) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut addresses: Vec<OverlayAddr> = (0..n).map(|_| draw_address(&mut rng)).collect();
         addresses.sort();
@@ -40,7 +45,7 @@ impl IdealRing {
             contact: Contact::bare(at as u32),
         };
         let rings = Ring::ideal(addresses.iter().enumerate().map(member).collect());
-        let fingers = rings.iter().map(|_| Fingers::new(delta)).collect();
+        let fingers = vec![empty.clone(); rings.len()];
         let mut network = Self { rings, fingers, addresses, rng };
         for _ in 0..ROUNDS {
             (0..n as usize).for_each(|at| network.find_fingers(at));

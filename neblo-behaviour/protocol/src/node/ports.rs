@@ -10,7 +10,7 @@ use crate::address::OverlayAddr;
 use crate::context::{Ctx, Peer};
 use crate::interface::{Answer, Event, FIRST_USER_PORT, Failure, HandlerKind, Passing, PreviousHop, Recipients, Token};
 use crate::messaging::{Message, Messaging, MessagingMessage, OutgoingRequest, Request, Route, Router};
-use crate::ring::{Fingers, Hop, Ring};
+use crate::ring::{Fingers, Hop, Level, Ring};
 
 /// Time-out for requests to the registry.
 const REGISTRY_WITHIN: Duration = Duration::from_secs(4);
@@ -27,7 +27,7 @@ pub(super) enum ReplyTo<P> {
     /// The question to a known peer for the owner of this node's new address.
     OwnerQuery { number: u64, via: P, secret: [u8; 32] },
     /// The search for a finger of this level.
-    Finger { level: u8, secret: [u8; 32] },
+    Finger { level: Level, secret: [u8; 32] },
     /// The subgroup part, which knows the request by this token.
     Subgroups(u64),
     /// Nobody.
@@ -50,6 +50,7 @@ impl<P: Peer> Node<P> {
         }
         if on {
             self.handlers.ports.insert((port, kind));
+            self.fingers.add_fine_levels(&self.ring);
         } else {
             self.handlers.ports.remove(&(port, kind));
         }

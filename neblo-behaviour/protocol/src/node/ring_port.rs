@@ -8,6 +8,7 @@ use crate::codec::{Wire, choice, from_bytes, record, standalone, to_bytes};
 use crate::context::{Contact, Peer};
 use crate::interface::{Failure, Recipients};
 use crate::messaging::{OutgoingRequest, Request};
+use crate::ring::Level;
 
 /// Time-out for locating an owner or a finger.
 pub(super) const LOCATE_WITHIN: Duration = Duration::from_secs(4);
@@ -106,7 +107,7 @@ impl<P: Peer> Node<P> {
     pub(super) fn on_finger_response(
         &mut self,
         step: &mut Step<'_, P>,
-        level: u8,
+        level: Level,
         secret: &[u8; 32],
         result: Result<Vec<u8>, Failure>,
     ) {

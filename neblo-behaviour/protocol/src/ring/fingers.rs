@@ -1,17 +1,27 @@
 //! Fingers: links to distant members (NEBLO paper §6.1, design D6).
 //!
-//! A member knows only roughly where a finger lies: between 2^i and 2^i (1 + delta) from it. No frame carries the finger's address.
+//! A member knows only roughly where a finger lies: between the distance d of its level and d (1 + delta). No frame carries the
+//! finger's address.
+//!
+//! A route may take only a finger that surely lies before its target, and so falls short. In a vast ring, a member whose program uses
+//! the ring therefore also keeps fingers of fine levels. They are as imprecise as the others, but one of them ends closer to the
+//! target.
 
 use std::time::Duration;
 
 use rand::Rng;
 
-use super::{MAX_SUCCESSORS, Principal, Ring};
+use super::{Level, MAX_SUCCESSORS, Principal, Ring};
 use crate::address::OverlayAddr;
 use crate::context::{Contact, Peer, Time};
 
-/// Number of fingers for each level (design D6).
+/// Number of fingers for each whole level (design D6). A fine level has one.
 const FINGERS_PER_LEVEL: usize = 2;
+/// A ring is vast if the successor list covers less than one part in this many: from about 128 members on. In a smaller ring, the
+/// nearest of three copies is mostly two hops away without fine levels.
+const VAST_FACTOR: u128 = 16;
+/// Fine levels reach this many times as far as the successor list. Farther ones would seldom have the owner among their successors.
+const FINE_REACH: u128 = 8;
 /// Passes over all levels when a peer is new to the ring, or its ring has grown. Tuned by hand: one for each finger of a level.
 const FIRST_PASSES: u8 = 2;
 /// Rounds between a new member's regular requests, and the number of these requests. Tuned by hand: minutes after many members have
@@ -34,8 +44,10 @@ const MAX_BACKED_OFF: usize = 64;
 /// A link to a distant member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finger<P> {
-    /// Its level i.
-    pub level: u8,
+    /// Its level.
+    pub level: Level,
+    /// The farthest that it may lie.
+    upper: u128,
     /// The peer.
     pub contact: Contact<P>,
     /// Number of messages that it has forwarded.
@@ -47,17 +59,19 @@ pub struct Finger<P> {
 pub struct Fingers<P> {
     fingers: Vec<Finger<P>>,
     delta: f64,
-    next_level: u8,
+    /// Whether to keep fingers of fine levels in a vast ring.
+    has_fine_levels: bool,
+    next_level: Level,
     /// Passes over all levels that are still due.
     due: u8,
     /// Levels that have lost a finger and need another one.
-    lost: Vec<u8>,
+    lost: Vec<Level>,
     /// Regular requests since the last pass.
     regular_requests: u32,
     /// Rounds since the last regular request.
     idle_rounds: u32,
-    /// Most levels that this peer has requested in one pass.
-    levels: u8,
+    /// Most whole levels that this peer has requested in one pass.
+    levels: u32,
     /// Unreachable peers that routes avoid, and since when.
     backed_off: Vec<(P, Time)>,
     /// Peers that routes avoid for as long as an obstacle lasts.
@@ -70,7 +84,8 @@ impl<P: Peer> Fingers<P> {
         Self {
             fingers: Vec::new(),
             delta,
-            next_level: 127,
+            has_fine_levels: false,
+            next_level: Level::TOP,
             due: FIRST_PASSES,
             lost: Vec::new(),
             regular_requests: 0,
@@ -78,6 +93,13 @@ impl<P: Peer> Fingers<P> {
             levels: 0,
             backed_off: Vec::new(),
             obstructed: Vec::new(),
+        }
+    }
+
+    /// Keeps fingers of fine levels from now on. They shorten routes, but each costs a connection.
+    pub fn add_fine_levels(&mut self, ring: &Ring<P>) {
+        if !std::mem::replace(&mut self.has_fine_levels, true) && ring.measure_successors().is_some_and(is_vast) {
+            self.due = self.due.max(1);
         }
     }
 
@@ -122,7 +144,7 @@ impl<P: Peer> Fingers<P> {
     /// Removes all fingers.
     pub fn clear(&mut self) {
         let backed_off = std::mem::take(&mut self.backed_off);
-        *self = Self { backed_off, ..Self::new(self.delta) };
+        *self = Self { backed_off, has_fine_levels: self.has_fine_levels, ..Self::new(self.delta) };
     }
 
     /// Returns whether this peer lacks fingers, and should request some now.
@@ -150,7 +172,7 @@ impl<P: Peer> Fingers<P> {
         requests as usize
     }
 
-    /// Returns the slack as a fraction of 2^i: how far beyond a target the answering peer may lie.
+    /// Returns the slack as a fraction of a level's distance: how far beyond a target the answering peer may lie.
     ///
     /// It is at most half the width of a level, and ends where a level of the answering peer ends. Then all parts of the level get
     /// fingers. With exactly half, routes would be 14 % longer (delta 1, 6,400 peers).
@@ -161,65 +183,79 @@ impl<P: Peer> Fingers<P> {
         whole * (-steps).exp2()
     }
 
-    /// Returns how far beyond a target of level i the answering peer may lie.
-    pub fn slack(&self, level: u8) -> u128 {
-        (2f64.powi(i32::from(level)) * self.slack_part()) as u128
+    /// Returns how far beyond a target of this level the answering peer may lie.
+    pub fn slack(&self, level: Level) -> u128 {
+        level.scale(self.slack_part())
     }
 
-    /// Returns the upper bound of level i: 2^i (1 + delta).
-    fn upper(&self, level: u8) -> u128 {
-        (2f64.powi(i32::from(level)) * (1.0 + self.delta)) as u128
+    /// Returns the farthest that a finger of this level may lie.
+    fn upper(&self, level: Level) -> u128 {
+        level.scale(1.0 + self.delta)
     }
 
     /// Returns the next level to request. It skips levels that the successor list covers.
     ///
     /// Returns `None` at the end of a pass. The next call begins another pass.
-    pub fn next_level(&mut self, ring: &Ring<P>) -> Option<u8> {
-        let me = ring.me()?;
-        let last = ring.successors().last()?;
-        if ring.successors().len() < MAX_SUCCESSORS {
-            return None;
-        }
-        let covered = 127u32.saturating_sub(me.address.distance_to(last.address).leading_zeros());
+    pub fn next_level(&mut self, ring: &Ring<P>) -> Option<Level> {
+        let covered = ring.measure_successors()?;
         if self.due == 0
             && let Some(level) = self.lost.pop()
         {
-            return Some(level).filter(|level| u32::from(*level) > covered);
+            return Some(level).filter(|level| level.distance() > covered);
         }
         self.lost.clear();
-        let level = self.next_level;
-        if u32::from(level) <= covered {
-            self.next_level = 127;
-            let levels = 127 - level;
-            // The ring has grown if there are more levels than before. The new ones need two fingers each.
-            self.due = if levels > self.levels { self.due.max(FIRST_PASSES) } else { self.due }.saturating_sub(1);
-            self.levels = self.levels.max(levels);
-            return None;
+        while self.next_level.distance() > covered {
+            let level = self.next_level;
+            self.next_level = level.below();
+            if level.is_whole() || self.wants_fine(level, covered) {
+                return Some(level);
+            }
         }
-        self.next_level = level.saturating_sub(1);
-        Some(level)
+        self.next_level = Level::TOP;
+        let levels = covered.leading_zeros();
+        // The ring has grown if there are more levels than before. The new ones need two fingers each.
+        self.due = if levels > self.levels { self.due.max(FIRST_PASSES) } else { self.due }.saturating_sub(1);
+        self.levels = self.levels.max(levels);
+        None
     }
 
-    /// Draws a target for level i, uniformly from [2^i, 2^i (1 + delta)) after `me`, minus the slack.
-    pub fn target(&self, me: OverlayAddr, level: u8, rng: &mut dyn Rng) -> OverlayAddr {
-        let width = (2f64.powi(i32::from(level)) * (self.delta - self.slack_part())) as u128;
-        me.offset((1u128 << level.min(127)).wrapping_add(random_u128(rng) % width.max(1)))
+    /// Returns whether to request this fine level. The first passes only fill the empty ones.
+    fn wants_fine(&self, level: Level, covered: u128) -> bool {
+        let is_near = level.distance() / FINE_REACH < covered && self.upper(level) < u128::MAX;
+        let is_useful = self.has_fine_levels && is_vast(covered) && is_near;
+        is_useful && (self.due == 0 || self.fingers.iter().all(|finger| finger.level != level))
+    }
+
+    /// Draws a target for a level of distance d, uniformly from [d, d (1 + delta)) after `me`, minus the slack.
+    pub fn target(&self, me: OverlayAddr, level: Level, rng: &mut dyn Rng) -> OverlayAddr {
+        let width = level.scale(self.delta - self.slack_part());
+        me.offset(level.distance().wrapping_add(random_u128(rng) % width.max(1)))
     }
 
     /// Adds a finger. In a full level, it replaces the least used one. Returns whether the finger is new.
-    pub fn add(&mut self, level: u8, contact: Contact<P>) -> bool {
-        if self.fingers.iter().any(|finger| finger.contact == contact && finger.level >= level) {
+    pub fn add(&mut self, level: Level, contact: Contact<P>) -> bool {
+        let known = self.fingers.iter().find(|finger| finger.contact == contact);
+        if known.is_some_and(|known| self.choose_level(known.level, level) == known.level) {
             return false;
         }
         self.fingers.retain(|finger| finger.contact != contact);
         let same_level = self.fingers.iter().enumerate().filter(|(_, finger)| finger.level == level);
-        if same_level.clone().count() >= FINGERS_PER_LEVEL
+        let most = if level.is_whole() { FINGERS_PER_LEVEL } else { 1 };
+        if same_level.clone().count() >= most
             && let Some((least_used, _)) = same_level.min_by_key(|(_, finger)| finger.delivered)
         {
             self.fingers.remove(least_used);
         }
-        self.fingers.push(Finger { level, contact, delivered: 0 });
+        self.fingers.push(Finger { level, upper: self.upper(level), contact, delivered: 0 });
         true
+    }
+
+    /// Chooses the level of a peer that two levels have found.
+    ///
+    /// If they overlap, the lower one serves more targets. Otherwise, only the higher one surely keeps routes before their targets.
+    fn choose_level(&self, one: Level, other: Level) -> Level {
+        let (lower, higher) = (one.min(other), one.max(other));
+        if self.upper(lower) > higher.distance() { lower } else { higher }
     }
 
     /// Counts a message that a finger has forwarded.
@@ -231,20 +267,21 @@ impl<P: Peer> Fingers<P> {
 
     /// Returns the farthest finger whose upper bound is within `distance`, with its lower bound.
     pub fn farthest_within(&self, distance: u128) -> Option<(u128, &Contact<P>)> {
-        // Upper bounds grow with the level, so it is enough to find the highest level within the distance.
-        let mut highest = 127u32.checked_sub(distance.leading_zeros())? as u8;
-        while self.upper(highest) > distance {
-            highest = highest.checked_sub(1)?;
-        }
-        let within = self.fingers.iter().filter(|finger| finger.level <= highest);
+        let within = self.fingers.iter().filter(|finger| finger.upper <= distance);
         let within = within.filter(|finger| !self.is_backed_off(finger.contact.peer));
         within
             .max_by_key(|finger| (finger.level, finger.delivered))
-            .map(|finger| (1u128 << finger.level.min(127), &finger.contact))
+            .map(|finger| (finger.level.distance(), &finger.contact))
     }
 }
 
 impl<P: Peer> Ring<P> {
+    /// Returns the distance to the last successor, if the list is full.
+    fn measure_successors(&self) -> Option<u128> {
+        let last = self.successors.get(MAX_SUCCESSORS - 1)?;
+        Some(self.me()?.address.distance_to(last.address))
+    }
+
     /// Picks the peer that answers a finger request: this member or one that it knows, at most `slack` beyond `target`.
     ///
     /// All places within the slack are equally likely. If only successors answered, fingers would lie next to their targets. The
@@ -268,9 +305,9 @@ impl<P: Peer> Ring<P> {
         let mut candidates: Vec<(u128, &Contact<P>)> = Vec::new();
         let share = (covered / list.len() as u128).max(1);
         candidates.extend(list.iter().map(|principal| (share, &principal.contact)));
-        for finger in &fingers.fingers {
-            let lower = 1u128 << finger.level.min(127);
-            let upper = here.saturating_add(fingers.upper(finger.level));
+        for finger in fingers.fingers.iter().filter(|finger| finger.level.is_whole()) {
+            let lower = finger.level.distance();
+            let upper = here.saturating_add(finger.upper);
             if upper <= slack && here.saturating_add(lower) > covered {
                 let twins = fingers.fingers.iter().filter(|other| other.level == finger.level).count();
                 candidates.push((lower / twins.max(1) as u128, &finger.contact));
@@ -286,6 +323,11 @@ impl<P: Peer> Ring<P> {
         }
         None
     }
+}
+
+/// Returns whether a ring is vast, if a full successor list covers this distance.
+fn is_vast(covered: u128) -> bool {
+    covered <= u128::MAX / VAST_FACTOR
 }
 
 fn random_u128(rng: &mut dyn Rng) -> u128 {
@@ -308,23 +350,23 @@ mod tests {
             fingers.next_level(&ring);
         }
         for (level, peer) in [(40, 20), (60, 21), (60, 22)] {
-            assert!(fingers.add(level, Contact::bare(peer)));
+            assert!(fingers.add(Level::whole(level), Contact::bare(peer)));
         }
         fingers.remove(21);
         assert!(fingers.are_due());
         assert_eq!(fingers.take_due_requests(1), 1);
-        assert_eq!(fingers.next_level(&ring), Some(60));
+        assert_eq!(fingers.next_level(&ring), Some(Level::whole(60)));
         assert!(!fingers.are_due());
         // Removing an unknown peer loses nothing, and the successor list now covers level 5.
         fingers.remove(99);
-        assert!(fingers.add(5, Contact::bare(23)));
+        assert!(fingers.add(Level::whole(5), Contact::bare(23)));
         assert!(!fingers.are_due());
         fingers.remove(23);
         assert_eq!((fingers.next_level(&ring), fingers.are_due()), (None, false));
         for peer in 30..60 {
-            fingers.add(40 + peer as u8, Contact::bare(peer));
+            fingers.add(Level::whole(40 + peer as u8), Contact::bare(peer));
         }
         (30..60).for_each(|peer| fingers.remove(peer));
-        assert_eq!((fingers.are_due(), fingers.next_level(&ring)), (true, Some(127)));
+        assert_eq!((fingers.are_due(), fingers.next_level(&ring)), (true, Some(Level::HALF)));
     }
 }

@@ -13,7 +13,7 @@
 //! | knows its neighbours | `stabilise`, `successors`; `roster` in a ring of up to eight members |
 //! | owns a range | `own_range`, `epochs`, `epoch_ack` |
 //! | hands ranges over | `handover`, `outgoing`, `incoming` |
-//! | finds the next hop to an address | `routing`, `fingers` |
+//! | finds the next hop to an address | `routing`, `fingers`, `level` |
 //! | merges its ring with another | `ring_merge` |
 
 mod epoch_ack;
@@ -25,6 +25,7 @@ mod incoming;
 mod interface;
 mod joining;
 mod leaving;
+mod level;
 mod message;
 mod outgoing;
 mod own_range;
@@ -41,6 +42,7 @@ use std::time::Duration;
 
 pub use fingers::{Finger, Fingers};
 pub use interface::{RingEvent, RingInput, RingTimer};
+pub use level::Level;
 pub use message::*;
 pub use rounds::Rounds;
 pub use routing::Hop;

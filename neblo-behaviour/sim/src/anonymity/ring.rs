@@ -110,7 +110,7 @@ pub struct Mapped {
 /// Measures how much `c` of `n` peers learn from their neighbours and fingers, over `sets` random sets.
 ///
 /// `tests/sim/blind.rs` shows what frames reveal: predecessor and successors with their addresses. A finger's level reveals its address
-/// to within 2^i delta.
+/// to within delta times its distance.
 pub fn mapped(seed: u64, (n, c): (u32, u32), delta: f64, sets: u32) -> Mapped {
     let mut network = IdealRing::new(seed, n, delta);
     let mut all = Mapped::default();
@@ -123,8 +123,8 @@ pub fn mapped(seed: u64, (n, c): (u32, u32), delta: f64, sets: u32) -> Mapped {
             let around = ring.successors().iter().chain(ring.predecessor());
             known.extend(around.map(|principal| principal.contact.peer as usize));
             for finger in network.fingers[*mapper].iter() {
-                let least = 1u128 << finger.level.min(127);
-                let width = (2f64.powi(i32::from(finger.level)) * delta).max(1.0) as u128;
+                let least = finger.level.distance();
+                let width = finger.level.scale(delta).max(1);
                 hints[finger.contact.peer as usize].push((network.addresses[*mapper].offset(least), width));
             }
         }
