@@ -1,7 +1,7 @@
 //! Compares messages over the ring with libp2p's own protocols, both in the same run:
 //!
 //! ```text
-//! cargo bench -p neblo-behaviour --bench ring -- [--nodes 64,256,512] [--only kad|request|hops] [--runs 1] [--lazy] [--json]
+//! cargo bench -p neblo-behaviour --bench ring -- [--nodes 64,256,512] [--only kad|request|hops|puts] [--runs 1] [--lazy] [--json]
 //! ```
 //!
 //! `kad`: a request to a random overlay address, answered by its owner. The comparison is `get_closest_peers` and `get_record` (20
@@ -14,6 +14,10 @@
 //! flight, over TCP on loopback and over memory. The comparison is `libp2p-request-response`.
 //!
 //! `hops`: how many hops the requests of `kad` take.
+//!
+//! `puts`: one of twelve nodes puts 1,000 values of 64,000 bytes at once, over TCP. The comparison is `put_record` of `libp2p-kad`.
+//!
+//! NEBLO's requests hide no sender here, as their peers' do not. The benchmark `store` of `neblo-testing` has the cost of hiding.
 //!
 //! The benchmark fails if a figure at 256 nodes is worse than its limit. It also fails if the hops at any size are more than 5 % off
 //! the simulator's mean.
@@ -28,6 +32,7 @@ mod measurement;
 mod messaging;
 mod neblo;
 mod process;
+mod puts;
 mod report;
 mod request_response;
 mod targets;
@@ -69,6 +74,7 @@ enum Only {
     Kad,
     Request,
     Hops,
+    Puts,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -86,6 +92,9 @@ enum Side {
         #[arg(default_value = "")]
         only: String,
     },
+    /// Large puts, measured in turn for both sides.
+    #[command(hide = true)]
+    Puts,
 }
 
 impl Side {
@@ -94,6 +103,7 @@ impl Side {
             Self::Neblo { nodes } => vec!["neblo".into(), nodes.to_string()],
             Self::Kad { nodes } => vec!["kad".into(), nodes.to_string()],
             Self::Request { only } => vec!["request".into(), only.clone()],
+            Self::Puts => vec!["puts".into()],
         }
     }
 
@@ -102,6 +112,7 @@ impl Side {
             Self::Neblo { nodes } => neblo::measure(nodes, lazy).await,
             Self::Kad { nodes } => kad::measure(nodes, lazy).await,
             Self::Request { only } => exchange::measure(lazy, &only).await,
+            Self::Puts => puts::measure(lazy).await,
         }
     }
 }
@@ -124,7 +135,7 @@ fn compare(options: &Options) -> anyhow::Result<()> {
     let mut report = Report::new(options.json, options.lazy);
     for run in 1..=options.runs {
         for nodes in options.nodes.iter().copied().map(usize::from) {
-            if options.only != Some(Only::Request) {
+            if !matches!(options.only, Some(Only::Request | Only::Puts)) {
                 report.add(nodes, "neblo", run, run_side(&Side::Neblo { nodes }, options)?);
             }
             if options.only.is_none_or(|only| only == Only::Kad) {
@@ -133,6 +144,9 @@ fn compare(options: &Options) -> anyhow::Result<()> {
         }
         if options.only.is_none_or(|only| only == Only::Request) {
             report.add(2, "request", run, run_side(&Side::Request { only: String::new() }, options)?);
+        }
+        if options.only.is_none_or(|only| only == Only::Puts) {
+            report.add(puts::NODES, "puts", run, run_side(&Side::Puts, options)?);
         }
     }
     report.print()

@@ -55,7 +55,7 @@ impl Node {
     pub(crate) async fn start(medium: Medium, traffic: &Traffic, lazy: bool) -> anyhow::Result<Self> {
         let config = Config::default().with_subgroups(false);
         let (swarm, address) = host::swarm(medium, traffic, lazy, |key| Behaviour::new(key, config)).await?;
-        let handle = swarm.behaviour().handle();
+        let handle = swarm.behaviour().handle().without_anonymity();
         Ok(Self { handle, host: Host::start((swarm, address), |_, _| {}) })
     }
 

@@ -7,13 +7,14 @@ use serde_json::json;
 
 use crate::exchange::{IN_FLIGHT, SIZES, name};
 use crate::figures::Figures;
+use crate::puts::{NODES, PUTS, VALUE_LEN};
 use crate::targets::{Target, Verdict};
 use crate::transport::Medium;
 
 /// The network size at which limits apply.
 const JUDGED: usize = 256;
-/// Mean hops in simulations with delta 0.5 and exact successor lists.
-const HOPS: [(usize, f64); 3] = [(64, 2.62), (256, 3.99), (512, 4.68)];
+/// Mean hops in simulations with delta 0.5, fine levels and exact successor lists.
+const HOPS: [(usize, f64); 3] = [(64, 2.59), (256, 3.2), (512, 3.85)];
 
 /// All results.
 #[derive(Debug)]
@@ -61,6 +62,13 @@ impl Report {
         }
         if let Some(figures) = self.medians(2, "request") {
             print_exchanges(&figures, &mut targets);
+        }
+        if let Some(figures) = self.medians(NODES, "puts") {
+            let (ours, theirs) = (figures.get("neblo.rate"), figures.get("kad.rate"));
+            println!(
+                "\n{PUTS} puts of {VALUE_LEN} bytes at once, {NODES} nodes over TCP: neblo {ours:.0} a second, kad {theirs:.0}"
+            );
+            targets.push(Target::at_least("large puts, of kad's rate", ours / theirs, 2.0, 1.0));
         }
         println!();
         for target in &targets {

@@ -11,13 +11,12 @@ use neblo_testing::Testnet;
 use crate::neblo::{NebloNode, start_with};
 use crate::network::{StoreNode, create_value};
 
-/// A node that leaves has a minute to hand over. A million values take longer than that on these lines.
 const SIZES: [usize; 3] = [5_000, 50_000, 500_000];
 
 /// Writes a file with values. It puts them into memory first, because a synced write for each would take minutes.
 async fn fill_file(net: &Testnet, file: &Path, count: usize) {
-    let mut node = NebloNode::start(net, Vec::new()).await;
-    stream::iter(0..count).for_each_concurrent(16, |number| node.put(create_value(number))).await;
+    let mut node = NebloNode::<false>::start(net, Vec::new()).await;
+    stream::iter(0..count).for_each_concurrent(16, async |number| assert!(node.put(create_value(number)).await)).await;
     let mut changes = Vec::new();
     for (address, header) in node.backend.list(OverlayAddr(0)..=OverlayAddr(u128::MAX), count).expect("memory lists") {
         let body = node.backend.read(address).ok().flatten().expect("a listed value has a body");
@@ -36,9 +35,9 @@ fn read_peak_memory() -> Option<f64> {
 /// Prints the time of a handover, and the memory of both nodes.
 pub(crate) async fn hand_over(net: &Testnet, file: &Path) {
     let open = |file: &Path| SqliteBackend::open(file).expect("the file opens");
-    let (old, _) = start_with(net, Vec::new(), open(file)).await;
+    let (old, _) = start_with::<false>(net, Vec::new(), open(file)).await;
     let (began, real_start) = (net.elapsed(), Clock::system().now());
-    let (_new, _) = start_with(net, vec![old.address()], open(&file.with_extension("new"))).await;
+    let (_new, _) = start_with::<false>(net, vec![old.address()], open(&file.with_extension("new"))).await;
     old.handle().shutdown().await.expect("all values are handed over");
     let (waiting, working) = ((net.elapsed() - began).as_secs_f64(), Clock::system().elapsed(real_start).as_secs_f64());
     let memory = read_peak_memory().map_or("unknown".to_owned(), |megabytes| format!("{megabytes:.1} MB"));

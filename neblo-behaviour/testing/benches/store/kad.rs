@@ -1,6 +1,6 @@
-//! The side of `libp2p-kad`: servers with a replication factor of three, and otherwise the defaults.
+//! The side of `libp2p-kad`: servers with its defaults, also with three copies in place of 20.
 //!
-//! Its periodic jobs follow the real clock. So this file starts them on the virtual one, by the same rules. A node learns the address of each
+//! Its periodic jobs and the swarm's idle timeout follow the real clock. So this file runs them on the virtual one. A node learns the address of each
 //! peer that connects, which a real one would have to ask identify for.
 
 use std::collections::{HashMap, HashSet};
@@ -15,39 +15,48 @@ use futures::{StreamExt, stream};
 use libp2p::kad::store::{MemoryStore, MemoryStoreConfig, RecordStore};
 use libp2p::kad::{self, GetRecordOk, InboundRequest, QueryId, QueryResult, Quorum, Record, RecordKey};
 use libp2p::multiaddr::Protocol;
-use libp2p::swarm::SwarmEvent;
+use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, StreamProtocol, Swarm};
-use neblo_behaviour::store::ContentHash;
+use neblo_behaviour::OverlayAddr;
 use neblo_testing::Testnet;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, interval_at, sleep};
 
-use crate::network::{HOUR, StoreNode};
+use crate::network::{HOUR, LARGE_LEN, StoreNode};
 
 type Behaviour = kad::Behaviour<MemoryStore>;
 
-const COPIES: NonZeroUsize = NonZeroUsize::new(3).unwrap();
+/// The default of libp2p's swarm. It counts for each connection. Here, a node keeps all of them while it uses any, which saves it dials.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// kad's defaults.
 const BOOTSTRAP_EVERY: Duration = Duration::from_secs(300);
 const REPLICATE_EVERY: Duration = HOUR;
 
 struct Process {
     swarm: Swarm<Behaviour>,
-    /// Queries, each with the way to tell whether it has found a record.
+    /// Queries, each with the way to tell whether it has found or stored its record.
     waiting: HashMap<QueryId, oneshot::Sender<bool>>,
     /// Records that another node has sent since the last replication. That leaves them out.
     received: HashSet<RecordKey>,
+    /// When it last sent or got anything. `None` once it has closed its connections.
+    used_at: Option<Instant>,
+    /// The connections that it has dialled.
+    dialled: Vec<ConnectionId>,
     task: Waker,
 }
 
 impl Process {
     fn on_event(&mut self, event: SwarmEvent<kad::Event>) {
+        if !matches!(event, SwarmEvent::ConnectionClosed { .. }) {
+            self.used_at = Some(Instant::now());
+        }
         let kad = self.swarm.behaviour_mut();
         match event {
             SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } if endpoint.is_listener() => {
                 kad.add_address(&peer_id, endpoint.get_remote_address().clone());
             }
+            SwarmEvent::ConnectionEstablished { connection_id, .. } => self.dialled.push(connection_id),
             SwarmEvent::Behaviour(kad::Event::InboundRequest {
                 request: InboundRequest::PutRecord { record: Some(record), .. },
             }) => {
@@ -56,16 +65,26 @@ impl Process {
             }
             SwarmEvent::Behaviour(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
                 let is_found = matches!(result, QueryResult::GetRecord(Ok(GetRecordOk::FoundRecord(_))));
+                let is_stored = matches!(result, QueryResult::PutRecord(Ok(_)));
                 if let Some(mut query) = kad.query_mut(&id).filter(|_| is_found) {
                     query.finish();
                 }
                 if (is_found || step.last)
                     && let Some(reply) = self.waiting.remove(&id)
                 {
-                    let _cancelled = reply.send(is_found);
+                    let _cancelled = reply.send(is_found || is_stored);
                 }
             }
             _ => {}
+        }
+    }
+
+    fn close_idle_connections(&mut self) {
+        if self.waiting.is_empty() && self.used_at.take_if(|at| at.elapsed() >= IDLE_TIMEOUT).is_some() {
+            for connection in self.dialled.drain(..) {
+                self.swarm.close_connection(connection);
+            }
+            self.task.wake_by_ref();
         }
     }
 }
@@ -75,7 +94,7 @@ impl Process {
 struct Shared(Arc<Mutex<Option<Process>>>);
 
 impl Shared {
-    /// Runs a query to its end, or to its first record. Returns whether it has found one.
+    /// Runs a query to its end, or to its first record. Returns whether it has found or stored one.
     async fn run_query(&self, start: impl FnOnce(&mut Behaviour) -> Option<QueryId>) -> bool {
         let (reply, answer) = oneshot::channel();
         if let Some(process) = &mut *self.0.lock() {
@@ -98,6 +117,15 @@ impl Shared {
             Poll::Pending
         })
         .await;
+    }
+
+    async fn keep_closing(self) {
+        loop {
+            sleep(IDLE_TIMEOUT / 5).await;
+            if let Some(process) = &mut *self.0.lock() {
+                process.close_idle_connections();
+            }
+        }
     }
 
     async fn keep_bootstrapping(self) {
@@ -125,21 +153,22 @@ impl Shared {
     }
 }
 
-pub(crate) struct KadNode {
+pub(crate) struct KadNode<const COPIES: usize> {
     address: Multiaddr,
     shared: Shared,
-    tasks: [JoinHandle<()>; 3],
+    tasks: [JoinHandle<()>; 4],
 }
 
 fn create_key(value: &[u8]) -> RecordKey {
-    RecordKey::new(&ContentHash::key(value))
+    RecordKey::new(&OverlayAddr::hash(&[value]).to_bytes())
 }
 
-impl StoreNode for KadNode {
+impl<const COPIES: usize> StoreNode for KadNode<COPIES> {
     async fn start(net: &Testnet, known: Vec<Multiaddr>) -> Self {
         let machine = net.add_machine();
         let mut config = kad::Config::new(StreamProtocol::new("/bench/kad"));
-        config.set_replication_factor(COPIES).set_record_filtering(kad::StoreInserts::FilterBoth);
+        config.set_replication_factor(NonZeroUsize::new(COPIES).expect("there are copies"));
+        config.set_max_packet_size(2 * LARGE_LEN).set_record_filtering(kad::StoreInserts::FilterBoth);
         config.set_periodic_bootstrap_interval(None).set_replication_interval(None).set_publication_interval(None);
         let limits = MemoryStoreConfig { max_records: usize::MAX, ..MemoryStoreConfig::default() };
         let mut kad =
@@ -151,10 +180,18 @@ impl StoreNode for KadNode {
             }
         }
         let swarm = machine.create_swarm(kad);
-        let process = Process { swarm, waiting: HashMap::new(), received: HashSet::new(), task: Waker::noop().clone() };
+        let process = Process {
+            swarm,
+            waiting: HashMap::new(),
+            received: HashSet::new(),
+            used_at: None,
+            dialled: Vec::new(),
+            task: Waker::noop().clone(),
+        };
         let shared = Shared(Arc::new(Mutex::new(Some(process))));
         let tasks = [
             tokio::spawn(shared.clone().drive()),
+            tokio::spawn(shared.clone().keep_closing()),
             tokio::spawn(shared.clone().keep_bootstrapping()),
             tokio::spawn(shared.clone().keep_replicating()),
         ];
@@ -166,15 +203,15 @@ impl StoreNode for KadNode {
         self.address.clone()
     }
 
-    async fn put(&self, value: Vec<u8>) {
+    async fn put(&self, value: Vec<u8>) -> bool {
         let key = create_key(&value);
         let put = |kad: &mut Behaviour| {
             let query = kad.put_record(Record::new(key.clone(), value), Quorum::All).ok();
-            // The publisher would keep a fourth copy.
+            // The publisher would keep one more copy.
             kad.store_mut().remove(&key);
             query
         };
-        self.shared.run_query(put).await;
+        self.shared.run_query(put).await
     }
 
     async fn get(&self, value: &[u8]) -> bool {
@@ -194,7 +231,7 @@ impl StoreNode for KadNode {
     }
 }
 
-impl Drop for KadNode {
+impl<const COPIES: usize> Drop for KadNode<COPIES> {
     fn drop(&mut self) {
         self.kill();
     }

@@ -1,4 +1,4 @@
-//! NEBLO's side: a ring without subgroups, and a store with its defaults.
+//! NEBLO's side: a ring without subgroups, and a store with its defaults. Its calls hide their sender, or do not.
 
 use libp2p::Multiaddr;
 use neblo_behaviour::OverlayAddr;
@@ -7,26 +7,31 @@ use neblo_testing::{Node, Testnet};
 
 use crate::network::{HOUR, StoreNode};
 
-pub(crate) struct NebloNode {
+pub(crate) struct NebloNode<const HIDES: bool> {
     node: Node,
     store: Store,
     pub(crate) backend: MemoryBackend,
 }
 
 /// Starts a node with a store, and joins.
-pub(crate) async fn start_with(net: &Testnet, known: Vec<Multiaddr>, backend: impl Backend) -> (Node, Store) {
+pub(crate) async fn start_with<const HIDES: bool>(
+    net: &Testnet,
+    known: Vec<Multiaddr>,
+    backend: impl Backend,
+) -> (Node, Store) {
     let node = net.start_unjoined_node().await;
     let builder = Store::builder(2_000, ContentHash::new()).with_backend(backend).with_quota(u64::MAX);
-    let (store, running) = builder.start(node.handle()).await.expect("the store starts");
+    let handle = if HIDES { node.handle().clone() } else { node.handle().clone().without_anonymity() };
+    let (store, running) = builder.start(&handle).await.expect("the store starts");
     tokio::spawn(running);
     node.handle().subscribe(known).await.expect("the node joins");
     (node, store)
 }
 
-impl StoreNode for NebloNode {
+impl<const HIDES: bool> StoreNode for NebloNode<HIDES> {
     async fn start(net: &Testnet, known: Vec<Multiaddr>) -> Self {
         let backend = MemoryBackend::default();
-        let (node, store) = start_with(net, known, backend.clone()).await;
+        let (node, store) = start_with::<HIDES>(net, known, backend.clone()).await;
         Self { node, store, backend }
     }
 
@@ -34,8 +39,8 @@ impl StoreNode for NebloNode {
         self.node.address()
     }
 
-    async fn put(&self, value: Vec<u8>) {
-        self.store.put(ContentHash::key(&value), value, 48 * HOUR).await.expect("a calm ring stores");
+    async fn put(&self, value: Vec<u8>) -> bool {
+        self.store.put(ContentHash::key(&value), value, 48 * HOUR).await.is_ok()
     }
 
     async fn get(&self, value: &[u8]) -> bool {

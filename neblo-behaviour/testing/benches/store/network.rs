@@ -1,4 +1,4 @@
-//! The experiments that both sides go through.
+//! The experiments that all sides go through.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +12,17 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
+pub(crate) const ROUND_TRIP: Duration = Duration::from_millis(100);
+/// The figures that have targets.
+pub(crate) const MEDIAN_READ: &str = "median time of a read, ms";
+pub(crate) const FAILED_PUTS: &str = "large puts: of 1,000 fail";
 pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
+/// Reads beside no other load, one after another.
+const LONE_READS: usize = 300;
+const LARGE_PUTS: usize = 1_000;
+pub(crate) const LARGE_LEN: usize = 64_000;
+/// Time after the last join.
+const SETTLE: Duration = Duration::from_secs(100);
 const CALM_VALUES: usize = 10_000;
 const CALM_READS: usize = 2_000;
 const CHURN_VALUES: usize = 1_000;
@@ -26,7 +36,8 @@ const BETA: f64 = 1_560.0;
 pub(crate) trait StoreNode: Sized {
     async fn start(net: &Testnet, known: Vec<Multiaddr>) -> Self;
     fn address(&self) -> Multiaddr;
-    async fn put(&self, value: Vec<u8>);
+    /// Returns whether all copies are stored.
+    async fn put(&self, value: Vec<u8>) -> bool;
     /// Returns whether it has got the value.
     async fn get(&self, value: &[u8]) -> bool;
     fn holds(&self, value: &[u8]) -> bool;
@@ -52,7 +63,7 @@ impl<N: StoreNode> Network<N> {
         for _ in 0..count {
             network.add().await;
         }
-        net.advance(Duration::from_secs(600)).await;
+        net.advance(SETTLE).await;
         network
     }
 
@@ -75,7 +86,7 @@ impl<N: StoreNode> Network<N> {
 
     async fn fill(&self, count: usize) {
         stream::iter(0..count)
-            .for_each_concurrent(32, async |number| self.draw_node().put(create_value(number)).await)
+            .for_each_concurrent(32, async |number| assert!(self.draw_node().put(create_value(number)).await))
             .await;
     }
 
@@ -120,8 +131,41 @@ fn find_median_milliseconds(reads: &[(bool, Duration)]) -> f64 {
     times[times.len() / 2].as_secs_f64() * 1e3
 }
 
+/// Measures reads in a quiet network, so that each side pays for the connections that it does not keep.
+pub(crate) async fn measure_reads<N: StoreNode>(net: &Testnet, count: usize) -> Figures {
+    let network = Network::<N>::start(net, count).await;
+    network.fill(LONE_READS).await;
+    net.advance(SETTLE).await;
+    let mut reads = Vec::new();
+    for _ in 0..LONE_READS {
+        reads.extend(network.read(LONE_READS).await);
+    }
+    let count_share = |is_meant: fn(&(bool, Duration)) -> bool| {
+        100.0 * reads.iter().filter(|read| is_meant(read)).count() as f64 / LONE_READS as f64
+    };
+    vec![
+        ("reads that succeed, %", count_share(|(is_read, _)| *is_read)),
+        ("reads within two round trips, %", count_share(|(_, time)| *time < ROUND_TRIP * 5 / 2)),
+        (MEDIAN_READ, find_median_milliseconds(&reads)),
+    ]
+}
+
+/// Lets one node start many large puts at once.
+pub(crate) async fn measure_large_puts<N: StoreNode>(net: &Testnet, count: usize) -> Figures {
+    let network = Network::<N>::start(net, count).await;
+    let (writer, began, before) = (network.draw_node(), net.elapsed(), net.sent_bytes());
+    let values = (0..LARGE_PUTS).map(|number| create_value(number).repeat(LARGE_LEN / create_value(0).len()));
+    let results = join_all(values.map(|value| writer.put(value))).await;
+    vec![
+        (FAILED_PUTS, results.iter().filter(|is_stored| !**is_stored).count() as f64),
+        ("large puts: time, s", (net.elapsed() - began).as_secs_f64()),
+        ("large puts: sent, MB", (net.sent_bytes() - before) as f64 / 1e6),
+    ]
+}
+
 pub(crate) async fn measure_calm<N: StoreNode>(net: &Testnet, count: usize) -> Figures {
     let network = Network::<N>::start(net, count).await;
+    net.advance(HOUR / 6).await;
     let empty = 4.0 * network.count_megabytes(HOUR / 4).await;
     let before = net.sent_bytes();
     network.fill(CALM_VALUES).await;
@@ -139,7 +183,6 @@ pub(crate) async fn measure_calm<N: StoreNode>(net: &Testnet, count: usize) -> F
             100.0 * reads.iter().filter(|(is_read, _)| *is_read).count() as f64 / CALM_READS as f64,
         ),
         ("calm: bytes of a read", read_bytes),
-        ("calm: median time of a read, ms", find_median_milliseconds(&reads)),
         ("calm: bytes of a put", put_bytes),
         ("calm: an hour with 10,000 values, MB", upkeep),
         ("calm: an hour without values, MB", empty),
