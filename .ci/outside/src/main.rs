@@ -21,7 +21,7 @@ async fn ask_oracle(neblo: &Handle) -> Result<String, Failure> {
 #[test]
 fn nobody_answers_for_the_oracle() {
     neblo_testing::run(async |net| {
-        let nodes = net.start_nodes(2).await;
+        let nodes = net.start_nodes(4).await;
         assert_eq!(ask_oracle(nodes[0].handle()).await, Err(Failure::NoReceiver));
     });
 }

@@ -1,5 +1,7 @@
 //! The tree of a group, built as in Scribe. A join travels towards the group's address. The first node on its way stops it, takes the
 //! sender as a child, and joins in turn. The owner of the address becomes the root.
+//!
+//! The tree follows the direct routes, and a join names its child anyway. So only the author of a message hides.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -133,7 +135,7 @@ impl Tree {
         if let Some(me) = state.me.filter(|_| state.member || !state.children.is_empty()) {
             let join = encode(&Join { child: me.to_bytes(), recent: state.recent.clone() });
             // The next renewal makes up for a lost join.
-            let _lost = node.try_send(1, JOINS, self.group, join);
+            let _lost = node.clone().without_anonymity().try_send(1, JOINS, self.group, join);
         }
     }
 
@@ -155,7 +157,7 @@ impl Tree {
             self.join(node);
         }
         for item in missed.iter().rev() {
-            let _lost = node.try_send(1, DOWN, child, encode(item));
+            let _lost = node.clone().without_anonymity().try_send(1, DOWN, child, encode(item));
         }
         // A new root learns from its children which messages the old one sent.
         recent.into_iter().rev().for_each(|item| self.spread(node, item));
@@ -172,7 +174,7 @@ impl Tree {
         push(&mut state.recent, item.clone(), RECENT);
         for child in state.children.keys() {
             // The child's next renewal makes up for a lost message.
-            let _lost = node.try_send(1, DOWN, *child, encode(&item));
+            let _lost = node.clone().without_anonymity().try_send(1, DOWN, *child, encode(&item));
         }
         if state.member {
             // A program that reads too slowly loses messages.

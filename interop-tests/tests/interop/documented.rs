@@ -36,6 +36,7 @@ const DOCUMENTED: &[(&str, &str, Reads)] = &[
     ("one-shot-envelope", "OneShotEnvelope", sealed_records::read_envelope),
     ("one-shot-handover", "Handover", sealed_records::read_handover),
     ("one-shot-receipt", "Receipt", sealed_records::read_receipt),
+    ("slot", "Instruction", golden::read_instruction),
     ("", "Frame", golden::read_frame),
 ];
 

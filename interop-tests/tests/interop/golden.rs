@@ -7,8 +7,10 @@ use std::path::PathBuf;
 
 use libp2p::PeerId;
 use neblo_protocol::WireError;
+use neblo_protocol::codec::{from_bytes, to_bytes};
 use neblo_protocol::cost::JoinCost;
 use neblo_protocol::directory::LeaderLookup;
+use neblo_protocol::flight::Instruction;
 use neblo_protocol::interface::{Hit, StreamHeader};
 use neblo_protocol::leader_rpc::{Envelope, LeaderReply, Resolved, SEALED_SIZES};
 use neblo_protocol::node::Frame;
@@ -113,6 +115,11 @@ fn walk(bytes: &[u8], at: usize, maps: &mut Vec<(usize, usize)>) -> usize {
 /// Decodes a frame, and encodes it again.
 pub(crate) fn read_frame(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
     Frame::<PeerId>::from_bytes(bytes).map(|frame| frame.to_bytes())
+}
+
+/// Does the same for the content of a flight's slot.
+pub(crate) fn read_instruction(bytes: &[u8]) -> Result<Vec<u8>, WireError> {
+    from_bytes::<Instruction<PeerId>>(bytes).map(|instruction| to_bytes(&instruction))
 }
 
 #[test]

@@ -233,7 +233,13 @@ pub(crate) fn written_as_cbor() -> Vec<(&'static str, Vec<u8>)> {
     let withdrawal = cbor!({ 1 => [1, { 1 => topic, 2 => 20_000, 3 => hash, 4 => hash }], 2 => NOW }).unwrap();
     let holder = cbor!({ 1 => peer, 2 => 259_200, 3 => 14_400 }).unwrap();
     let with_batch = cbor!({ 1 => peer, 2 => 259_200, 3 => 14_400, 4 => NOW }).unwrap();
+    let range = cbor!({ 1 => id, 2 => bytes(9, 16) }).unwrap();
+    let advert = cbor!({ 1 => hash, 2 => range, 3 => [id], 4 => true, 5 => true, 6 => [{ 1 => next }] }).unwrap();
     let frames = [
+        ("flight-advert", cbor!([18, [0, advert]])),
+        ("flight-flight", cbor!([18, [1, { 1 => 9, 2 => [bytes(10, 384)], 3 => sealed }]])),
+        ("flight-reply", cbor!([18, [2, { 1 => 9, 2 => sealed }]])),
+        ("flight-lost", cbor!([18, [3, { 1 => 9, 2 => true }]])),
         ("topic-summary-behind", cbor!([10, [0, { 1 => 7, 2 => 2, 3 => NOW, 4 => [with_batch], 6 => true }]])),
         ("topic-summary", cbor!([10, [0, { 1 => 7, 2 => 2, 3 => NOW, 4 => [holder], 5 => true }]])),
         ("topic-ask-keys", cbor!([10, [1, { 1 => 3, 2 => 1 }]])),
@@ -267,14 +273,18 @@ pub(crate) fn written_as_cbor() -> Vec<(&'static str, Vec<u8>)> {
 pub(crate) type Reads = fn(&[u8]) -> Result<Vec<u8>, WireError>;
 
 /// The private records of topics that travel sealed.
-pub(crate) fn sealed_records() -> [(&'static str, Vec<u8>, Reads); 5] {
+pub(crate) fn sealed_records() -> [(&'static str, Vec<u8>, Reads); 7] {
     let bytes = |byte, len| Value::Bytes(vec![byte; len]);
     let (topic, hash, peer, sealed) = (Value::Bytes(b"board".to_vec()), bytes(6, 32), bytes(7, 38), bytes(9, 48));
     let envelope = cbor!({ 2 => [8, { 1 => peer, 2 => sealed }] });
     let handover = cbor!({ 1 => hash, 2 => [0, { 1 => topic, 2 => 20_000, 3 => hash, 4 => sealed }], 3 => NOW });
     let withdrawal = cbor!([1, { 1 => topic, 2 => 20_000, 3 => hash, 4 => hash }]).unwrap();
     let recall = cbor!({ 1 => hash, 2 => withdrawal, 3 => NOW, 4 => true });
+    let relay = cbor!([0, { 1 => { 1 => Value::Bytes(self::peer(2).to_bytes()) }, 2 => 6 }]);
+    let unload = cbor!([1, { 1 => hash, 2 => bytes(5, 32), 3 => 6 }]);
     [
+        ("slot-relay", encode(&relay.unwrap()), super::golden::read_instruction),
+        ("slot-unload", encode(&unload.unwrap()), super::golden::read_instruction),
         ("one-shot-handover-recall", encode(&recall.unwrap()), sealed_records::read_handover),
         ("one-shot-receipt-held", encode(&cbor!({ 2 => 2 }).unwrap()), sealed_records::read_receipt),
         ("one-shot-envelope", encode(&envelope.unwrap()), sealed_records::read_envelope),

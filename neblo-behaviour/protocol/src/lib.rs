@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `ring` | decides who owns an address |
 //! | `messaging` | sends messages to the owners of addresses |
+//! | `flight` | carries a program's message to the ring, sealed, so that nobody learns who sends what |
 //! | `subgroup` | joins a subgroup, and agrees with the others on its leader |
 //! | `path` | sets up paths, and relays those of others |
 //! | `directory` | as a leader: keeps what members publish, searches in it, and prepares downloads |
@@ -66,6 +67,8 @@ pub mod context;
 pub mod cost;
 #[doc(hidden)]
 pub mod directory;
+#[doc(hidden)]
+pub mod flight;
 mod hashing;
 pub mod interface;
 #[doc(hidden)]

@@ -15,6 +15,9 @@ use crate::address::OverlayAddr;
 /// Bytes that sealing adds: an ephemeral X25519 key and a tag (Noise pattern N).
 pub const SEAL_OVERHEAD: usize = 32 + 16;
 
+/// Bytes that encryption adds: a nonce and a tag (XChaCha20-Poly1305).
+pub const ENCRYPTION_OVERHEAD: usize = 24 + 16;
+
 /// Bytes of an onion's sealed layer: a nonce, the plain text and a tag (XChaCha20-Poly1305).
 pub const LAYER: usize = 24 + LAYER_PLAIN + 16;
 /// Bytes of plain text in a layer.
@@ -38,6 +41,12 @@ pub trait Keys<P: Peer>: Send {
 
     /// Opens a message with its secret key. Returns `None` if the key does not fit or the message was changed.
     fn open(&self, secret: &[u8; 32], sealed: &[u8]) -> Option<Vec<u8>>;
+
+    /// Encrypts `plain` with a shared key and a random nonce. The result has `plain.len() + ENCRYPTION_OVERHEAD` bytes.
+    fn encrypt(&self, rng: &mut dyn Rng, key: &[u8; 32], plain: &[u8]) -> Vec<u8>;
+
+    /// Decrypts a message. Returns `None` if the key does not fit or the message was changed.
+    fn decrypt(&self, key: &[u8; 32], encrypted: &[u8]) -> Option<Vec<u8>>;
 
     /// Seals a layer of an onion with a key that this node has drawn.
     ///
@@ -84,19 +93,29 @@ pub(crate) fn seal_padded<P: Peer, const MAX: usize>(
     value: &impl Wire,
     sizes: &[usize],
 ) -> Option<Blob<MAX>> {
+    Blob::new(keys.seal(rng, to, &pad(value, sizes, SEAL_OVERHEAD)?))
+}
+
+/// Encodes a value with its length, and pads it so that `overhead` further bytes give the first of these sizes that it fits.
+pub(crate) fn pad(value: &impl Wire, sizes: &[usize], overhead: usize) -> Option<Vec<u8>> {
     let bytes = to_bytes(value);
-    let fits = sizes.iter().find(|size| bytes.len() + 4 + SEAL_OVERHEAD <= **size)?;
-    let mut plain = u32::try_from(bytes.len()).ok()?.to_be_bytes().to_vec();
+    let fits = sizes.iter().find(|size| bytes.len() + 4 + overhead <= **size)?;
+    let mut plain = Vec::with_capacity(fits - overhead);
+    plain.extend(u32::try_from(bytes.len()).ok()?.to_be_bytes());
     plain.extend(bytes);
-    plain.resize(fits - SEAL_OVERHEAD, 0);
-    Blob::new(keys.seal(rng, to, &plain))
+    plain.resize(fits - overhead, 0);
+    Some(plain)
+}
+
+/// Returns the bytes of a padded value.
+pub(crate) fn unpad(plain: &[u8]) -> Option<Vec<u8>> {
+    let (len, rest) = plain.split_first_chunk::<4>()?;
+    rest.get(..usize::try_from(u32::from_be_bytes(*len)).ok()?).map(<[u8]>::to_vec)
 }
 
 /// Opens a padded message with the secret of its key, and returns its bytes without the padding.
 pub(crate) fn open_bytes<P: Peer>(keys: &dyn Keys<P>, secret: &[u8; 32], sealed: &[u8]) -> Option<Vec<u8>> {
-    let plain = keys.open(secret, sealed)?;
-    let (len, rest) = plain.split_first_chunk::<4>()?;
-    rest.get(..usize::try_from(u32::from_be_bytes(*len)).ok()?).map(<[u8]>::to_vec)
+    unpad(&keys.open(secret, sealed)?)
 }
 
 /// Opens a padded message, and decodes its value.
@@ -173,6 +192,8 @@ mod tests {
         fn public(&self, _: &[u8; 32]) -> [u8; 32] { unreachable!() }
         fn seal(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8]) -> Vec<u8> { unreachable!() }
         fn open(&self, _: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> { unreachable!() }
+        fn encrypt(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8]) -> Vec<u8> { unreachable!() }
+        fn decrypt(&self, _: &[u8; 32], _: &[u8]) -> Option<Vec<u8>> { unreachable!() }
         fn seal_layer(&self, _: &mut dyn Rng, _: &[u8; 32], _: &[u8; LAYER_PLAIN], _: &mut [u8]) -> [u8; LAYER] { unreachable!() }
         fn open_layer(&self, _: &[u8; 32], _: &[u8; LAYER], _: &mut [u8]) -> Option<[u8; LAYER_PLAIN]> { unreachable!() }
         fn identity(&self) -> Vec<u8> { unreachable!() }

@@ -9,7 +9,7 @@ use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use libp2p_identity::{Keypair, PeerId, PublicKey};
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::cost::JoinCost;
-use neblo_protocol::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
+use neblo_protocol::seal::{ENCRYPTION_OVERHEAD, Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 use rand::Rng;
 use snow::Builder;
 use snow::params::DHChoice;
@@ -119,6 +119,31 @@ impl Keys<PeerId> for SwarmKeys {
         open(secret, sealed).ok()
     }
 
+    fn encrypt(&self, rng: &mut dyn Rng, key: &[u8; 32], plain: &[u8]) -> Vec<u8> {
+        let mut nonce = [0; 24];
+        rng.fill_bytes(&mut nonce);
+        let mut encrypted = Vec::with_capacity(plain.len() + ENCRYPTION_OVERHEAD);
+        encrypted.extend(nonce);
+        encrypted.extend_from_slice(plain);
+        let body = &mut encrypted[nonce.len()..];
+        // The cipher fails only for 256 GiB. Nobody can open an empty result.
+        let Ok(tag) = XChaCha20Poly1305::new(&(*key).into()).encrypt_inout_detached(&nonce.into(), &[], body.into())
+        else {
+            return Vec::new();
+        };
+        encrypted.extend_from_slice(&tag);
+        encrypted
+    }
+
+    fn decrypt(&self, key: &[u8; 32], encrypted: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, encrypted) = encrypted.split_first_chunk::<24>()?;
+        let (body, tag) = encrypted.split_last_chunk::<16>()?;
+        let mut plain = body.to_vec();
+        let cipher = XChaCha20Poly1305::new(&(*key).into());
+        cipher.decrypt_inout_detached(nonce.into(), &[], plain.as_mut_slice().into(), &(*tag).into()).ok()?;
+        Some(plain)
+    }
+
     fn seal_layer(&self, rng: &mut dyn Rng, key: &[u8; 32], head: &[u8; LAYER_PLAIN], rest: &mut [u8]) -> [u8; LAYER] {
         let mut nonce = [0; 24];
         rng.fill_bytes(&mut nonce);
@@ -203,6 +228,21 @@ mod tests {
         assert_eq!(keys.open(&secret, &[]), None);
         let record = vec![1; 16 * 1024 - SEAL_OVERHEAD];
         assert_eq!(keys.seal(&mut rng, &public, &record).len(), 16 * 1024);
+    }
+
+    #[test]
+    fn what_is_encrypted_opens_for_its_key_alone() {
+        let keys = SwarmKeys::new(Keypair::generate_ed25519());
+        let plain = vec![3; 66_000];
+        let mut encrypted = keys.encrypt(&mut rand::rng(), &[1; 32], &plain);
+        assert_eq!(encrypted.len(), plain.len() + ENCRYPTION_OVERHEAD);
+        assert!(!encrypted.windows(8).any(|part| part == [3; 8]));
+        assert_ne!(encrypted, keys.encrypt(&mut rand::rng(), &[1; 32], &plain), "each has a nonce of its own");
+        assert_eq!(keys.decrypt(&[1; 32], &encrypted), Some(plain));
+        assert_eq!(keys.decrypt(&[2; 32], &encrypted), None);
+        encrypted[40] ^= 1;
+        assert_eq!(keys.decrypt(&[1; 32], &encrypted), None);
+        assert_eq!(keys.decrypt(&[1; 32], &[]), None);
     }
 
     #[test]

@@ -26,8 +26,13 @@ async fn counter(host: &Node, name: &str) -> u64 {
     counters.iter().find(|(known, _)| *known == name).map_or(0, |(_, count)| *count)
 }
 
+/// These tests follow the routes of the ring, or have fewer than four nodes.
+fn direct(host: &Node) -> Handle {
+    host.handle().clone().without_anonymity()
+}
+
 async fn ask(host: &Node, to: OverlayAddr, payload: &[u8]) -> Result<Vec<u8>, Failure> {
-    let asked = host.handle().request(1, PORT, to, payload.to_vec(), WAIT).await?;
+    let asked = direct(host).request(1, PORT, to, payload.to_vec(), WAIT).await?;
     asked.wait().await
 }
 
@@ -165,15 +170,15 @@ fn a_handler_that_blocks_or_panics_delays_no_other() {
         host.handle().set_request_receiver(PORT + 2, echo).await.unwrap();
         // Send more than its queue holds.
         for _ in 0..200 {
-            asker.handle().send(1, PORT, to, b"x".to_vec()).await.unwrap();
+            direct(asker).send(1, PORT, to, b"x".to_vec()).await.unwrap();
         }
         eventually(&net, async || entered.load(Ordering::SeqCst) == 1).await;
         for round in 0..1_000u32 {
             if round % 10 == 0 {
-                let asked = asker.handle().request(1, PORT + 1, to, vec![], WAIT).await.unwrap();
+                let asked = direct(asker).request(1, PORT + 1, to, vec![], WAIT).await.unwrap();
                 assert_eq!(asked.wait().await, Err(Failure::Refused));
             }
-            let asked = asker.handle().request(1, PORT + 2, to, round.to_le_bytes().to_vec(), WAIT).await.unwrap();
+            let asked = direct(asker).request(1, PORT + 2, to, round.to_le_bytes().to_vec(), WAIT).await.unwrap();
             assert_eq!(asked.wait().await, Ok(round.to_le_bytes().to_vec()));
         }
         assert_eq!(entered.load(Ordering::SeqCst), 1, "the first call still blocks");
@@ -183,10 +188,10 @@ fn a_handler_that_blocks_or_panics_delays_no_other() {
         // New and removed handlers take effect although the old one still blocks.
         host.handle().clear_handlers(PORT + 1).await.unwrap();
         host.handle().set_request_receiver(PORT + 1, echo).await.unwrap();
-        let asked = asker.handle().request(1, PORT + 1, to, b"q".to_vec(), WAIT).await.unwrap();
+        let asked = direct(asker).request(1, PORT + 1, to, b"q".to_vec(), WAIT).await.unwrap();
         assert_eq!(asked.wait().await, Ok(b"q".to_vec()));
         host.handle().clear_handlers(PORT + 1).await.unwrap();
-        let asked = asker.handle().request(1, PORT + 1, to, b"q".to_vec(), WAIT).await.unwrap();
+        let asked = direct(asker).request(1, PORT + 1, to, b"q".to_vec(), WAIT).await.unwrap();
         assert_eq!(asked.wait().await, Err(Failure::NoReceiver));
     });
 }
@@ -210,7 +215,7 @@ fn a_request_that_is_dropped_is_cancelled() {
         for _ in 0..40 {
             let mut asked = Vec::new();
             for _ in 0..50 {
-                asked.push(hosts[0].handle().request(1, PORT, to, vec![], Duration::from_secs(100)).await.unwrap());
+                asked.push(direct(&hosts[0]).request(1, PORT, to, vec![], Duration::from_secs(100)).await.unwrap());
             }
             assert!(asked.iter_mut().all(|asked: &mut ResponseHandle| asked.test().is_none()));
         }

@@ -97,7 +97,7 @@ fn publishing_works_as_soon_as_a_node_is_ready() {
 fn plain_questions_get_plain_answers() {
     run(async |net| {
         net.configure(|config| config.with_subgroups(false));
-        let hosts = join_all((0..3).map(|_| net.start_unjoined_node())).await;
+        let hosts = join_all((0..4).map(|_| net.start_unjoined_node())).await;
         let asker = hosts[0].handle();
         assert_eq!(asker.ask("oracle", 2_000, "will it rain?").await, Err(Failure::NotSubscribed));
         let reply = String::from("take an umbrella");

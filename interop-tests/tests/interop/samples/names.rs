@@ -111,6 +111,7 @@ pub(super) fn name(frame: &Frame<PeerId>) -> String {
         | Frame::CompareHeads(_)
         | Frame::Parting(_)
         | Frame::Stranded(_)
+        | Frame::Flight(_)
         | Frame::ClaimConnection(_) => panic!("`written_as_cbor` names the samples of this kind"),
     };
     format!("{}-{which}", frame.kind())

@@ -266,6 +266,7 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
         let program_service = listener.address();
         let _exit = gossip::join(handle, "news", gossip::Options::default())?;
         let offer = &handle.offer(create_announcement(9));
+        tokio::spawn(handle.answer(2000, async |question| Some(question)).await?);
         tokio::spawn(handle.serve("single", async |_| ()).await?);
 
         let accepted = &caller.dial(busy_service).await?;
@@ -360,7 +361,9 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
             "behaviour Handle::lookup" Fails => {
                 if let Some(LookupEvent::Failed(failure)) = handle.lookup(b"named".to_vec(), 1, WATCHED_FOR, false).next().await { bail!(failure); }
             },
-            "behaviour Handle::send" GoesOn => handle.send(1, 2000, "anybody".into(), Vec::new()).await?,
+            "behaviour Handle::send" Waits => handle.send(1, 2000, "anybody".into(), Vec::new()).await?,
+            "behaviour Handle::ask" Waits => handle.ask(handle.address().await?.context("no address")?, 2000, "?").await?,
+            "behaviour Handle::without_anonymity" GoesOn => handle.clone().without_anonymity().send(1, 2000, "anybody".into(), Vec::new()).await?,
             "behaviour Handle::without_anonymity" GoesOn => handle.clone().without_anonymity().listen(&format!("open{round}")).await?,
         };
         let probed: BTreeSet<_> = probes.iter().map(|(names, ..)| (*names).to_owned()).collect();

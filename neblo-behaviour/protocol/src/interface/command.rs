@@ -18,6 +18,23 @@ pub struct Search {
     pub window: Duration,
 }
 
+/// A call to the service of an exit that serves in the open.
+#[derive(Clone, Debug)]
+pub struct ExitCall<P> {
+    /// The exit, with the addresses that it has stated.
+    pub exit: Contact<P>,
+    /// The X25519 key of its service.
+    pub key: [u8; 32],
+    /// A secret. All calls with the same one take the same relays.
+    pub relay_seed: [u8; 32],
+    /// The bytes for the service, at most 64 KiB.
+    pub payload: Vec<u8>,
+    /// How long the caller waits for the answer.
+    pub wait: Duration,
+    /// Go straight to the exit among fewer than four people.
+    pub allow_weak: bool,
+}
+
 /// A command from the application to a node.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -54,7 +71,7 @@ pub enum Command<P> {
     AllowWeak,
     /// Leave the ring and the subgroup properly. Ends with `Ok`.
     Leave { token: Token },
-    /// Send a message (`UD_send`). Ends with `Ok` once the first hop of every copy has it, or with `Failed`.
+    /// Send a message on the direct route (`UD_send`). Ends with `Ok` once the first hop of every copy has it, or with `Failed`.
     Send {
         token: Token,
         /// The owners that receive it.
@@ -65,7 +82,7 @@ pub enum Command<P> {
         /// The message.
         payload: Vec<u8>,
     },
-    /// Send a request (`REQ_send`). Ends with `Response` or `Failed` within `timeout`.
+    /// Send a request on the direct route (`REQ_send`). Ends with `Response` or `Failed` within `timeout`.
     Request {
         token: Token,
         /// The owners that receive it. The first successful response wins.
@@ -239,4 +256,33 @@ pub enum Command<P> {
     SetClientMode { is_client: bool },
     /// Wait for all withdrawals. Ends with `Ok` once their rows are gone.
     AwaitWithdrawals { token: Token },
+    /// Do the same as `Send`, in a flight (design D56). It waits for four people. Ends with an empty `Response` once all copies have left, or
+    /// with `Failed` within `timeout`.
+    SendHidden {
+        token: Token,
+        recipients: Recipients,
+        port: u16,
+        to: OverlayAddr,
+        payload: Vec<u8>,
+        timeout: Duration,
+        /// Take the direct route among fewer than four people.
+        allow_weak: bool,
+    },
+    /// Do the same as `Request`, in a flight. It waits for four people.
+    RequestHidden {
+        token: Token,
+        recipients: Recipients,
+        port: u16,
+        to: OverlayAddr,
+        payload: Vec<u8>,
+        timeout: Duration,
+        /// Take the direct route among fewer than four people.
+        allow_weak: bool,
+    },
+    /// Make one attempt to call the service of an exit, in a flight. Ends with `Response` or `Failed`, or never if the flight is lost.
+    CallExit { token: Token, call: Box<ExitCall<P>> },
+    /// Take the calls that are sealed to the key of this X25519 secret, or none. No answer follows.
+    SetExitService { secret: Option<[u8; 32]> },
+    /// Answer a call that arrived as [`Event::ExitCalled`](super::Event::ExitCalled).
+    AnswerExitCall { flight: u64, payload: Vec<u8> },
 }

@@ -186,6 +186,17 @@ pub enum Event<P> {
     Parting(P),
     /// A peer's application uses the connection too, so NEBLO must not close it.
     ConnectionClaimed(P),
+    /// A hidden message has failed, because this peer runs a release without flights.
+    MustUpgrade(P),
+    /// Callers reach this node's service at this contact.
+    ExitContact(Contact<P>),
+    /// Somebody has called this node's service. [`Command::AnswerExitCall`](super::Command::AnswerExitCall) takes the answer.
+    ExitCalled {
+        /// Identifies the call.
+        flight: u64,
+        /// The caller's bytes.
+        payload: Vec<u8>,
+    },
 }
 
 /// A snapshot of a node for people and monitoring.

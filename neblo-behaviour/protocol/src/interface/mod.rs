@@ -16,7 +16,7 @@ mod topics;
 
 pub use answer::{Answer, Failure};
 pub use catalogue::{CatalogueState, ShelfRow};
-pub use command::{Command, Search};
+pub use command::{Command, ExitCall, Search};
 #[doc(hidden)]
 pub use consent::{Company, Consent};
 pub use copies::{MAX_COPIES, originals, placement};

@@ -28,7 +28,8 @@ const BUCKET_LENGTH: Duration = Duration::from_millis(50);
 /// A waiting message. The forwarder has its payload.
 #[derive(Clone, Debug)]
 enum PausedMessage<P> {
-    Message(Message),
+    /// A message, and its previous hop on the ring.
+    Message(Message, Option<P>),
     Request(Request, ReturnPath<P>),
     /// A response, by its return path.
     Response(ReturnPath<P>),
@@ -37,7 +38,7 @@ enum PausedMessage<P> {
 impl<P> PausedMessage<P> {
     fn passing(&self) -> Passing {
         match self {
-            Self::Message(_) => Passing::Message,
+            Self::Message(..) => Passing::Message,
             Self::Request(..) => Passing::Request,
             Self::Response(_) => Passing::Response,
         }
@@ -166,18 +167,29 @@ impl<P: Peer> Messaging<P> {
     }
 
     /// Passes a message to the forwarder of its port.
-    pub(super) fn pause_message(&mut self, ctx: &mut MessagingCtx<'_, P>, from: P, mut message: Message) {
+    pub(super) fn pause_message(
+        &mut self,
+        ctx: &mut MessagingCtx<'_, P>,
+        from: P,
+        previous: Option<P>,
+        mut message: Message,
+    ) {
         let payload = std::mem::take(&mut message.payload);
         let subject = Subject { port: message.port, to: message.to, copy: message.copy };
         let until = ctx.now + LONGEST_PAUSE;
-        self.pause(ctx, from, subject, payload, until, PausedMessage::Message(message));
+        self.pause(ctx, from, subject, payload, until, PausedMessage::Message(message, previous));
     }
 
     /// Passes a request to the forwarder of its port.
-    pub(super) fn pause_request(&mut self, ctx: &mut MessagingCtx<'_, P>, from: P, mut request: Request) {
+    pub(super) fn pause_request(
+        &mut self,
+        ctx: &mut MessagingCtx<'_, P>,
+        from: P,
+        mut request: Request,
+        return_path: ReturnPath<P>,
+    ) {
         let payload = std::mem::take(&mut request.payload);
         let subject = request.subject();
-        let return_path = ReturnPath::of_request(from, &mut request);
         let until = pause_until(ctx.now, ctx.now + wait_of(&request));
         self.pause(ctx, from, subject, payload, until, PausedMessage::Request(request, return_path));
     }
@@ -241,11 +253,11 @@ impl<P: Peer> Messaging<P> {
         // A forwarder may return more than 64 KiB.
         let Some(payload) = Payload::new(bytes) else { return self.stop(ctx, paused.message, Failure::Refused) };
         match paused.message {
-            PausedMessage::Message(mut message) if is_forwarded => {
+            PausedMessage::Message(mut message, previous) if is_forwarded => {
                 message.payload = payload;
-                self.forward_message(ctx, router, paused.from, message);
+                self.forward_message(ctx, router, paused.from, previous, message);
             }
-            PausedMessage::Message(_) => {}
+            PausedMessage::Message(..) => {}
             PausedMessage::Request(mut request, return_path) if is_forwarded => {
                 request.payload = payload;
                 let paused_for = u32::try_from(ctx.now.since(paused.since).as_millis()).unwrap_or(u32::MAX);
@@ -261,8 +273,8 @@ impl<P: Peer> Messaging<P> {
     /// Stops a message, and tells a waiting requester why.
     fn stop(&mut self, ctx: &mut MessagingCtx<'_, P>, message: PausedMessage<P>, failure: Failure) {
         match message {
-            PausedMessage::Message(_) if failure == Failure::Suppressed => {}
-            PausedMessage::Message(_) => ctx.out.emit(MessagingEvent::Dropped("messages dropped at a busy forwarder")),
+            PausedMessage::Message(..) if failure == Failure::Suppressed => {}
+            PausedMessage::Message(..) => ctx.out.emit(MessagingEvent::Dropped("messages dropped at a busy forwarder")),
             PausedMessage::Request(_, return_path) | PausedMessage::Response(return_path) => {
                 self.send_response(ctx, return_path, Err(failure))
             }

@@ -5,6 +5,7 @@
 //! | a peer | in |
 //! |---|---|
 //! | sends its own requests, until one succeeds | `own_requests` |
+//! | sends them in flights, and is the exit for those of others | `hidden` |
 //! | lets its application change messages of others | `forwarders` |
 //! | waits for its application to answer a request | `pending_answers` |
 //! | returns answers to the requester | `return_path`, `tracks`, `onion` |
@@ -22,10 +23,11 @@
 //! | bytes forwarded for a neighbour | `Config::carry_rate` | messages are dropped, requests refused as overloaded |
 //! | requests to NEBLO itself from a neighbour | 256 a second | refused as overloaded |
 //!
-//! Nobody can tell a neighbour's own messages from those that it forwards. This hides the requester. But a flood from farther away
-//! also slows down other messages through the same neighbour.
+//! Nobody can tell a neighbour's own messages from those that it forwards. So a flood from farther away also slows down other messages
+//! through the same neighbour.
 
 mod forwarders;
+mod hidden;
 mod message;
 mod onion;
 mod own_requests;
@@ -40,6 +42,7 @@ use std::time::Duration;
 
 pub use super::interface::{MAX_COPIES, originals, placement};
 use forwarders::Forwarders;
+pub use hidden::{Departure, Hiding};
 pub use message::*;
 use onion::Onions;
 pub use onion::{ONION, Onion};
@@ -141,6 +144,10 @@ pub enum MessagingEvent<P> {
         /// The response, or the reason why there is none.
         result: Result<Vec<u8>, Failure>,
     },
+    /// A hidden message waits for its flight.
+    DepartureDue,
+    /// A request that has entered the ring here has its answer.
+    FlightAnswered { flight: u64, answer: MessagingMessage },
     /// A neighbour takes a message further.
     Forwarded(P),
     /// Messaging has dropped a message. This is the name of the counter.
@@ -210,8 +217,11 @@ impl<P: Peer> Messaging<P> {
         message: MessagingMessage,
     ) {
         match message {
-            MessagingMessage::Message(message) => self.on_one_way_message(ctx, router, from, message),
-            MessagingMessage::Request(request) => self.on_request(ctx, router, from, request),
+            MessagingMessage::Message(message) => self.on_one_way_message(ctx, router, from, Some(from), message),
+            MessagingMessage::Request(mut request) => {
+                let return_path = ReturnPath::of_request(from, &mut request);
+                self.on_request(ctx, router, from, request, return_path);
+            }
             MessagingMessage::Response(response) => {
                 let key = ReturnKey::new(response.track, response.onion);
                 self.on_response(ctx, router, from, key, Ok(response.payload));
@@ -309,18 +319,26 @@ impl<P: Peer> Messaging<P> {
         self.last_number
     }
 
-    fn on_one_way_message(&mut self, ctx: &mut MessagingCtx<'_, P>, router: &Router<'_, P>, from: P, message: Message) {
+    /// Handles a message that `from` has brought. It has no `previous` hop on the ring if it came in a flight.
+    fn on_one_way_message(
+        &mut self,
+        ctx: &mut MessagingCtx<'_, P>,
+        router: &Router<'_, P>,
+        from: P,
+        previous: Option<P>,
+        message: Message,
+    ) {
         if message.copy >= MAX_COPIES {
             return;
         }
-        if matches!(route_message(router, from, &message), Route::Here) {
+        if matches!(route_message(router, previous, &message), Route::Here) {
             ctx.out.emit(MessagingEvent::MessageArrived { message, from: Some(from) });
         } else if !self.rates.take(ctx.now, from, cost(message.payload.len())) {
             ctx.out.emit(MessagingEvent::Dropped(OVER_RATE));
         } else if self.forwarders.has(message.port, Passing::Message) {
-            self.pause_message(ctx, from, message);
+            self.pause_message(ctx, from, previous, message);
         } else {
-            self.forward_message(ctx, router, from, message);
+            self.forward_message(ctx, router, from, previous, message);
         }
     }
 
@@ -330,9 +348,10 @@ impl<P: Peer> Messaging<P> {
         ctx: &mut MessagingCtx<'_, P>,
         router: &Router<'_, P>,
         from: P,
+        previous: Option<P>,
         mut message: Message,
     ) {
-        match route_message(router, from, &message) {
+        match route_message(router, previous, &message) {
             Route::Here => ctx.out.emit(MessagingEvent::MessageArrived { message, from: Some(from) }),
             Route::Next(next, past) if message.hops > 0 => {
                 message.hops -= 1;
@@ -344,27 +363,32 @@ impl<P: Peer> Messaging<P> {
         }
     }
 
-    fn on_request(&mut self, ctx: &mut MessagingCtx<'_, P>, router: &Router<'_, P>, from: P, mut request: Request) {
+    fn on_request(
+        &mut self,
+        ctx: &mut MessagingCtx<'_, P>,
+        router: &Router<'_, P>,
+        from: P,
+        request: Request,
+        return_path: ReturnPath<P>,
+    ) {
         if request.copy >= MAX_COPIES {
-            let return_path = ReturnPath::of_request(from, &mut request);
             return self.send_response(ctx, return_path, Err(Failure::Refused));
         }
-        let is_here = matches!(route_request(router, Some(from), &request), Route::Here);
+        let is_here = matches!(route_request(router, return_path.previous_hop(), &request), Route::Here);
         let is_within_rate = if is_here {
             request.port >= FIRST_USER_PORT || self.own_rates.take(ctx.now, from, 1)
         } else {
-            let onion = request.onion.as_ref().map_or(0, |_| ONION);
+            let onion =
+                if matches!(return_path, ReturnPath::Neighbour { by: ReturnKey::Onion(_), .. }) { ONION } else { 0 };
             self.rates.take(ctx.now, from, cost(request.payload.len() + onion))
         };
         if !is_within_rate {
             ctx.out.emit(MessagingEvent::Dropped(OVER_RATE));
-            let return_path = ReturnPath::of_request(from, &mut request);
             return self.send_response(ctx, return_path, Err(Failure::Overloaded));
         }
         if !is_here && self.forwarders.has(request.port, Passing::Request) {
-            return self.pause_request(ctx, from, request);
+            return self.pause_request(ctx, from, request, return_path);
         }
-        let return_path = ReturnPath::of_request(from, &mut request);
         self.forward_request(ctx, router, request, return_path);
     }
 
@@ -376,7 +400,7 @@ impl<P: Peer> Messaging<P> {
         mut request: Request,
         return_path: ReturnPath<P>,
     ) {
-        match route_request(router, return_path.peer(), &request) {
+        match route_request(router, return_path.previous_hop(), &request) {
             Route::Here => self.deliver(ctx, request, return_path),
             Route::Next(next, past) if request.hops > 0 => {
                 request.hops -= 1;
@@ -427,9 +451,9 @@ fn route_request<P>(router: &Router<'_, P>, from: Option<P>, request: &Request) 
 }
 
 /// Finds the next hop of a neighbour's message.
-fn route_message<P>(router: &Router<'_, P>, from: P, message: &Message) -> Route<P> {
-    let previous = PreviousHop { peer: from, past: message.past };
-    (router.route)(placement(message.to, message.copy), Some(previous))
+fn route_message<P>(router: &Router<'_, P>, from: Option<P>, message: &Message) -> Route<P> {
+    let previous = from.map(|peer| PreviousHop { peer, past: message.past });
+    (router.route)(placement(message.to, message.copy), previous)
 }
 
 /// Returns how long the requester still waits.

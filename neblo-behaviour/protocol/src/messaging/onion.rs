@@ -48,7 +48,7 @@ pub(super) struct Layer<P> {
     /// The previous hop. `None` for the requester.
     pub(super) from: Option<P>,
     pub(super) until: Time,
-    /// The request's number and attempt at the requester.
+    /// The request's number and attempt at the requester. At the exit of a flight, `id` is the flight's. Elsewhere, it is 0.
     pub(super) id: u64,
     pub(super) attempt: u64,
     pub(super) subject: Subject,

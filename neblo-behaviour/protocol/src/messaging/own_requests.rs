@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::hidden::{Departures, Hiding};
 use super::onion::Onions;
 use super::return_path::{ReturnPath, Sent};
 use super::timer_wheel::TimerWheel;
@@ -29,11 +30,12 @@ const BUCKET_LENGTH: Duration = Duration::from_millis(10);
 
 /// An own request.
 #[derive(Clone, Debug)]
-struct OwnRequest<P> {
+pub(super) struct OwnRequest<P> {
     token: u64,
-    subject: Subject,
-    payload: Payload,
-    deadline: Time,
+    pub(super) subject: Subject,
+    pub(super) payload: Payload,
+    pub(super) deadline: Time,
+    pub(super) hiding: Option<Hiding>,
     /// The first hop, if the ring does not choose it. A new member asks through a peer that it knows.
     via: Option<Contact<P>>,
     sent: Sent<P>,
@@ -41,6 +43,19 @@ struct OwnRequest<P> {
     failures: u32,
     /// The result of the last attempt.
     last_failure: Failure,
+}
+
+impl<P> OwnRequest<P> {
+    pub(super) fn is_one_way(&self) -> bool {
+        self.hiding.is_some_and(|hiding| hiding.is_one_way)
+    }
+
+    pub(super) fn to_request(&self, hops: u8, wait: Duration) -> Request {
+        let Subject { port, to, copy } = self.subject;
+        let wait = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
+        let payload = self.payload.clone();
+        Request { track: 0, port, to, copy, hops, wait, last: false, payload, onion: None, past: None }
+    }
 }
 
 /// A request to send.
@@ -58,18 +73,21 @@ pub struct OutgoingRequest<P> {
     pub wait: Duration,
     /// The first hop, if the ring does not choose it.
     pub via: Option<Contact<P>>,
+    /// How it hides its sender. Without that, it takes the direct route.
+    pub hiding: Option<Hiding>,
 }
 
 /// Pending own requests.
 #[derive(Clone, Debug)]
 pub(super) struct OwnRequests<P> {
-    rows: BTreeMap<u64, OwnRequest<P>>,
+    pub(super) rows: BTreeMap<u64, OwnRequest<P>>,
+    pub(super) departures: Departures,
     timer_wheel: TimerWheel,
 }
 
 impl<P> Default for OwnRequests<P> {
     fn default() -> Self {
-        Self { rows: BTreeMap::new(), timer_wheel: TimerWheel::early(BUCKET_LENGTH) }
+        Self { rows: BTreeMap::new(), departures: Departures::default(), timer_wheel: TimerWheel::early(BUCKET_LENGTH) }
     }
 }
 
@@ -104,6 +122,7 @@ impl<P: Peer> Messaging<P> {
                 subject: Subject { port: request.port, to: request.to, copy },
                 payload: payload.clone(),
                 deadline,
+                hiding: request.hiding,
                 via: request.via.clone(),
                 sent: Sent::No,
                 failures: 0,
@@ -132,31 +151,39 @@ impl<P: Peer> Messaging<P> {
     }
 
     fn close(&mut self, id: u64) -> Option<OwnRequest<P>> {
-        let open = self.own_requests.rows.remove(&id)?;
-        self.own_requests.timer_wheel.remove(open.deadline, id);
-        if let Sent::Track(track) = open.sent {
+        if let Sent::Track(track) = self.own_requests.rows.get(&id)?.sent {
             self.tracks.remove(track);
         }
+        self.set_sent(id, Sent::No);
+        let open = self.own_requests.rows.remove(&id)?;
+        self.own_requests.timer_wheel.remove(open.deadline, id);
         Some(open)
     }
 
     /// Sends a request, unless an attempt is pending.
     pub(super) fn attempt(&mut self, ctx: &mut MessagingCtx<'_, P>, router: &Router<'_, P>, id: u64) {
         let Some(open) = self.own_requests.rows.get(&id).filter(|open| open.sent == Sent::No) else { return };
+        if open.hiding.is_none() {
+            return self.attempt_directly(ctx, router, id);
+        }
+        self.set_sent(id, Sent::Waiting);
+        ctx.out.emit(MessagingEvent::DepartureDue);
+    }
+
+    /// Sends a request on the direct route.
+    pub(super) fn attempt_directly(&mut self, ctx: &mut MessagingCtx<'_, P>, router: &Router<'_, P>, id: u64) {
+        let Some(open) = self.own_requests.rows.get(&id) else { return };
         let Subject { port, to, copy } = open.subject;
+        if open.is_one_way() {
+            let sent = self.send(ctx, router, Recipients::Only(copy), port, to, open.payload.to_vec());
+            return self.on_departed(ctx, id, sent);
+        }
         let route = match &open.via {
             Some(via) => Route::Next(via.clone(), None),
             None => (router.route)(placement(to, copy), None),
         };
-        let deadline = open.deadline;
-        let wait = u32::try_from(deadline.since(ctx.now).as_millis()).unwrap_or(u32::MAX);
-        let payload = open.payload.clone();
-        let hops = match self.return_way {
-            ReturnWay::Tracks => first_hops(ctx),
-            ReturnWay::Onions => Onions::first_hops(ctx),
-        };
-        let mut request =
-            Request { track: 0, port, to, copy, hops, wait, last: false, payload, onion: None, past: None };
+        let hops = self.draw_request_hops(ctx);
+        let mut request = open.to_request(hops, open.deadline.since(ctx.now));
         match route {
             Route::Here => {
                 self.set_sent(id, Sent::Here);
@@ -171,9 +198,26 @@ impl<P: Peer> Messaging<P> {
         }
     }
 
+    /// Draws the most hops for a request that enters the ring here.
+    pub(super) fn draw_request_hops(&self, ctx: &mut MessagingCtx<'_, P>) -> u8 {
+        match self.return_way {
+            ReturnWay::Tracks => first_hops(ctx),
+            ReturnWay::Onions => Onions::first_hops(ctx),
+        }
+    }
+
     pub(super) fn set_sent(&mut self, id: u64, sent: Sent<P>) {
-        if let Some(open) = self.own_requests.rows.get_mut(&id) {
-            open.sent = sent;
+        let OwnRequests { rows, departures, .. } = &mut self.own_requests;
+        let Some(open) = rows.get_mut(&id) else { return };
+        match std::mem::replace(&mut open.sent, sent) {
+            Sent::Waiting => _ = departures.waiting.remove(&id),
+            Sent::Flight => departures.bytes_in_flight = departures.bytes_in_flight.saturating_sub(open.payload.len()),
+            _ => {}
+        }
+        match sent {
+            Sent::Waiting => _ = departures.waiting.insert(id),
+            Sent::Flight => departures.bytes_in_flight += open.payload.len(),
+            _ => {}
         }
     }
 
@@ -215,25 +259,27 @@ impl<P: Peer> Messaging<P> {
     /// Handles a failed attempt. Another one follows if there is time and it may succeed.
     pub(super) fn on_failure(&mut self, ctx: &mut MessagingCtx<'_, P>, id: u64, failure: Failure) {
         let later = Duration::from_millis(below(ctx.rng, 32) as u64);
+        self.set_sent(id, Sent::No);
         let Some(open) = self.own_requests.rows.get_mut(&id) else { return };
-        open.sent = Sent::No;
         open.failures = open.failures.saturating_add(1);
         let again = later + RETRY.after(open.failures.saturating_sub(FAST_RETRIES));
         open.last_failure = failure.clone();
         // The requester has chosen this first hop itself, so another attempt would fail too.
         let has_lost_first_hop = open.via.is_some() && failure == Failure::NextHopDied;
-        let is_temporary =
-            matches!(failure, Failure::NoRoute | Failure::NextHopDied | Failure::Overloaded | Failure::NotYet);
+        let is_temporary = matches!(
+            failure,
+            Failure::NoRoute | Failure::NoPath | Failure::NextHopDied | Failure::Overloaded | Failure::NotYet
+        );
         if is_temporary && !has_lost_first_hop && open.deadline > ctx.now + again {
             return ctx.out.arm(again, MessagingTimer::RetryRequest(id));
         }
         self.finish(ctx, id, Err(failure));
     }
 
-    /// Ends one copy of a request. A success ends all copies. A failure ends the request only if no other copy is left.
-    fn finish(&mut self, ctx: &mut MessagingCtx<'_, P>, id: u64, result: Result<Vec<u8>, Failure>) {
+    /// Ends one copy of a request. An answer ends all copies. Otherwise, the request ends only if no other copy is left.
+    pub(super) fn finish(&mut self, ctx: &mut MessagingCtx<'_, P>, id: u64, result: Result<Vec<u8>, Failure>) {
         let Some(open) = self.close(id) else { return };
-        if result.is_ok() {
+        if result.is_ok() && !open.is_one_way() {
             self.cancel(open.token);
         } else if self.own_requests.rows.values().any(|other| other.token == open.token) {
             return;
@@ -244,7 +290,12 @@ impl<P: Peer> Messaging<P> {
     /// Ends requests whose time is up, with the result of their last attempt.
     pub(super) fn end_requests(&mut self, ctx: &mut MessagingCtx<'_, P>, bucket: u64) {
         for id in self.own_requests.timer_wheel.expire(bucket) {
-            let Some(failure) = self.own_requests.rows.get(&id).map(|open| open.last_failure.clone()) else { continue };
+            let Some(open) = self.own_requests.rows.get(&id) else { continue };
+            let failure = match open.sent {
+                Sent::Waiting if !self.has_departures() => Failure::Overloaded,
+                Sent::Waiting => Failure::NoPath,
+                _ => open.last_failure.clone(),
+            };
             self.finish(ctx, id, Err(failure));
         }
     }

@@ -21,6 +21,10 @@ pub(super) enum Sent<P> {
     Track(u64),
     /// The number of the attempt, which is also in the onion, and the first hop.
     Onion { attempt: u64, to: P },
+    /// The attempt waits for its flight.
+    Waiting,
+    /// It is in a flight.
+    Flight,
 }
 
 /// How the previous hop recognises a request.
@@ -28,6 +32,8 @@ pub(super) enum Sent<P> {
 pub(super) enum ReturnKey {
     Track(u64),
     Onion(Onion),
+    /// It came in this flight, and enters the ring here.
+    Flight(u64),
 }
 
 impl ReturnKey {
@@ -49,6 +55,11 @@ pub(super) enum ReturnPath<P> {
 impl<P: Copy> ReturnPath<P> {
     pub(super) fn of_request(from: P, request: &mut Request) -> Self {
         Self::Neighbour { peer: from, by: ReturnKey::new(request.track, request.onion.take()) }
+    }
+
+    /// Returns the peer before this one on the request's way along the ring.
+    pub(super) fn previous_hop(&self) -> Option<P> {
+        self.peer().filter(|_| !matches!(self, Self::Neighbour { by: ReturnKey::Flight(_), .. }))
     }
 
     pub(super) fn peer(&self) -> Option<P> {
@@ -96,7 +107,8 @@ impl<P: Peer> Messaging<P> {
                 self.set_sent(*id, Sent::Onion { attempt, to });
             }
             ReturnPath::Own(id) => {
-                let track = Track { from: None, previous_id: *id, to, since, until, subject, len };
+                let track =
+                    Track { from: None, previous_id: *id, is_from_flight: false, to, since, until, subject, len };
                 request.track = self.tracks.add(ctx, track)?;
                 self.set_sent(*id, Sent::Track(request.track));
             }
@@ -105,11 +117,29 @@ impl<P: Peer> Messaging<P> {
                 request.onion = Some(self.onions.seal(ctx, router.keys, &layer, onion)?);
                 self.onions.remember(ctx.now, to, *peer, onion.clone());
             }
-            ReturnPath::Neighbour { peer, by: ReturnKey::Track(previous_id) } => {
+            ReturnPath::Neighbour { peer, by: ReturnKey::Flight(id) } if self.return_way == ReturnWay::Onions => {
+                let layer = Layer { from: Some(*peer), until, id: *id, attempt: 0, subject };
+                let empty = Onions::empty(ctx);
+                request.onion = Some(self.onions.seal(ctx, router.keys, &layer, &empty)?);
+            }
+            ReturnPath::Neighbour {
+                peer,
+                by: by @ (ReturnKey::Track(previous_id) | ReturnKey::Flight(previous_id)),
+            } => {
                 for old in self.tracks.make_room(*peer) {
                     self.send_response(ctx, old.return_path(), Err(Failure::Overloaded));
                 }
-                let track = Track { from: Some(*peer), previous_id: *previous_id, to, since, until, subject, len };
+                let is_from_flight = matches!(by, ReturnKey::Flight(_));
+                let track = Track {
+                    from: Some(*peer),
+                    previous_id: *previous_id,
+                    is_from_flight,
+                    to,
+                    since,
+                    until,
+                    subject,
+                    len,
+                };
                 request.track = self.tracks.add(ctx, track)?;
             }
         }
@@ -125,18 +155,14 @@ impl<P: Peer> Messaging<P> {
     ) {
         match return_path {
             ReturnPath::Own(id) => self.on_result(ctx, id, response),
-            ReturnPath::Neighbour { peer, by } => {
-                let (track, onion) = match by {
-                    ReturnKey::Track(track) => (track, None),
-                    ReturnKey::Onion(onion) => (0, Some(onion)),
-                };
-                let message = match response {
-                    Ok(payload) => MessagingMessage::Response(Response { track, payload, onion }),
-                    Err(failure) => {
-                        MessagingMessage::NoResponse(NoResponse { track, reason: reason_of(&failure), onion })
-                    }
-                };
-                ctx.out.send(&Contact::bare(peer), message);
+            ReturnPath::Neighbour { peer, by: ReturnKey::Track(track) } => {
+                ctx.out.send(&Contact::bare(peer), to_message(track, None, response));
+            }
+            ReturnPath::Neighbour { peer, by: ReturnKey::Onion(onion) } => {
+                ctx.out.send(&Contact::bare(peer), to_message(0, Some(onion), response));
+            }
+            ReturnPath::Neighbour { by: ReturnKey::Flight(flight), .. } => {
+                ctx.out.emit(MessagingEvent::FlightAnswered { flight, answer: to_message(0, None, response) });
             }
         }
     }
@@ -159,16 +185,18 @@ impl<P: Peer> Messaging<P> {
                 }
                 (track.return_path(), track.subject, track.until)
             }
+            ReturnKey::Flight(_) => return,
             ReturnKey::Onion(onion) => {
                 let bytes = response.as_ref().map_or(0, |payload| payload.len());
                 match self.onions.open(ctx, router.keys, &onion) {
                     None => return ctx.out.emit(MessagingEvent::Dropped("onions that do not open")),
-                    Some((Layer { from: Some(peer), until, subject, .. }, onion)) => {
+                    Some((Layer { from: Some(peer), until, id, subject, .. }, onion)) => {
                         // Only answers for other peers have a rate.
                         if !self.rates.take(ctx.now, from, cost(bytes + ONION)) {
                             return ctx.out.emit(MessagingEvent::Dropped(OVER_RATE));
                         }
-                        (ReturnPath::Neighbour { peer, by: ReturnKey::Onion(onion) }, subject, until)
+                        let by = if id == 0 { ReturnKey::Onion(onion) } else { ReturnKey::Flight(id) };
+                        (ReturnPath::Neighbour { peer, by }, subject, until)
                     }
                     Some((Layer { id, attempt, .. }, _)) => {
                         return self.on_onion_result(ctx, id, attempt, response);
@@ -194,6 +222,13 @@ impl<P: Peer> Messaging<P> {
             self.send_response(ctx, return_path, Err(Failure::NextHopDied));
         }
         self.fail_requests_through(ctx, peer);
+    }
+}
+
+fn to_message(track: u64, onion: Option<Onion>, response: Result<Payload, Failure>) -> MessagingMessage {
+    match response {
+        Ok(payload) => MessagingMessage::Response(Response { track, payload, onion }),
+        Err(failure) => MessagingMessage::NoResponse(NoResponse { track, reason: reason_of(&failure), onion }),
     }
 }
 

@@ -140,7 +140,7 @@ fn applications_cannot_use_up_neblos_own_requests() {
     let mut ask = |port| {
         let recipients = Recipients::First(1);
         let (to, wait) = (OverlayAddr(7), Duration::from_secs(9));
-        let request = OutgoingRequest { recipients, port, to, payload: vec![], wait, via: None };
+        let request = OutgoingRequest { recipients, port, to, payload: vec![], wait, via: None, hiding: None };
         bench.with(|messaging, ctx, router| messaging.request(ctx, router, 1, request))
     };
     assert_eq!((0..1_100).filter(|_| ask(2_000).is_ok()).count(), 960);

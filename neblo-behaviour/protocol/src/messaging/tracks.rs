@@ -26,6 +26,8 @@ pub(super) struct Track<P> {
     pub(super) from: Option<P>,
     /// The track's id there. For an own request, its number.
     pub(super) previous_id: u64,
+    /// Whether the request came in a flight. `previous_id` is then the flight's.
+    pub(super) is_from_flight: bool,
     /// The next hop.
     pub(super) to: P,
     /// Time of its creation.
@@ -42,6 +44,9 @@ impl<P: Copy> Track<P> {
     /// Returns the return path of the answer.
     pub(super) fn return_path(&self) -> ReturnPath<P> {
         match self.from {
+            Some(peer) if self.is_from_flight => {
+                ReturnPath::Neighbour { peer, by: ReturnKey::Flight(self.previous_id) }
+            }
             Some(peer) => ReturnPath::Neighbour { peer, by: ReturnKey::Track(self.previous_id) },
             None => ReturnPath::Own(self.previous_id),
         }
@@ -150,7 +155,16 @@ mod tests {
         for at in 0..3 * MAX_PER_NEIGHBOUR as u64 {
             let now = Time(at);
             ended.extend(tracks.make_room(1).into_iter().map(|track| track.previous_id));
-            let track = Track { from: Some(1), previous_id: at, to: 2, since: now, until: now, subject, len: 0 };
+            let track = Track {
+                from: Some(1),
+                previous_id: at,
+                is_from_flight: false,
+                to: 2,
+                since: now,
+                until: now,
+                subject,
+                len: 0,
+            };
             let mut ctx = Ctx { now, unix: 0, rng: &mut rng, out: &mut Outputs::<_, Messaging<u32>>::default() };
             assert!(tracks.add(&mut ctx, track).is_some(), "{at}");
         }

@@ -4,7 +4,7 @@ use super::log::log_answer;
 use super::{Node, Output, ReplyTo, Step, check_port, part};
 use crate::context::Peer;
 use crate::interface::{Answer, Command, Failure, Token};
-use crate::messaging::OutgoingRequest;
+use crate::messaging::{Hiding, OutgoingRequest};
 use crate::topics::Caller;
 
 fn answer_end_of_code(is_kept: bool) -> Answer {
@@ -42,13 +42,30 @@ impl<P: Peer> Node<P> {
             }
             Command::Request { token, recipients, port, to, payload, timeout } => match check_port(port) {
                 Ok(()) => {
-                    let request = OutgoingRequest { recipients, port, to, payload, wait: timeout, via: None };
+                    let request =
+                        OutgoingRequest { recipients, port, to, payload, wait: timeout, via: None, hiding: None };
                     self.send_request(step, request, ReplyTo::Application(token));
                 }
                 Err(failure) => Self::answer(step, token, Answer::Failed(failure)),
             },
+            Command::SendHidden { token, recipients, port, to, payload, timeout, allow_weak } => {
+                let hiding = Some(Hiding { allow_weak, is_one_way: true });
+                let message = OutgoingRequest { recipients, port, to, payload, wait: timeout, via: None, hiding };
+                self.send_hidden(step, token, message);
+            }
+            Command::RequestHidden { token, recipients, port, to, payload, timeout, allow_weak } => {
+                let hiding = Some(Hiding { allow_weak, is_one_way: false });
+                let request = OutgoingRequest { recipients, port, to, payload, wait: timeout, via: None, hiding };
+                self.send_hidden(step, token, request);
+            }
+            Command::CallExit { token, call } => {
+                let sent = self.call_exit(step, token, *call);
+                Self::answer_failure(step, token, sent);
+            }
+            Command::SetExitService { secret } => self.set_exit_service(step, secret),
+            Command::AnswerExitCall { flight, payload } => self.answer_exit_call(step, flight, payload),
             Command::Cancel { token } => self.cancel(step, token),
-            Command::SetHandler { port, kind, on } => self.set_handler(port, kind, on),
+            Command::SetHandler { port, kind, on } => self.set_handler(step, port, kind, on),
             Command::SetRangeHandlers { migration, regeneration } => {
                 let handlers = &mut self.handlers;
                 handlers.migration = migration.unwrap_or(handlers.migration);
@@ -143,6 +160,7 @@ impl<P: Peer> Node<P> {
         for request in requests {
             self.open_requests.remove(&request);
             self.messaging.cancel(request);
+            self.depart_soon(step);
         }
         if self.subscription.token == Some(token) {
             self.stop_joining(step);

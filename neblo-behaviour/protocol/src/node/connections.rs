@@ -131,6 +131,10 @@ impl<P: Peer> Node<P> {
             self.remember_departed(step.now, former_neighbours);
             self.update_known_addresses(step);
         }
+        if !self.config.subgroups {
+            self.update_consent();
+        }
+        self.update_flights(step);
         if let Some(changes) = self.compare_connections() {
             self.change_connections(step, changes);
         }
@@ -176,6 +180,11 @@ impl<P: Peer> Node<P> {
         wanted.extend(self.paths.neighbours().map(|(peer, contact, busy)| {
             let used_for = if busy { LinkUse::Streams } else { choose_use(peer, LinkUse::Neighbour) };
             WantedConnection { peer, contact, used_for }
+        }));
+        wanted.extend(self.flights.list_neighbours().map(|(peer, contact)| WantedConnection {
+            peer,
+            contact,
+            used_for: choose_use(peer, LinkUse::Seldom),
         }));
         let circuit_relays = self.connections.circuit_relays.iter();
         wanted.extend(circuit_relays.map(|relay| WantedConnection {

@@ -5,7 +5,7 @@ use super::{Frame, Node, Output, ReplyTo, Step, other_leaders, part};
 use crate::client::ClientEvent;
 use crate::context::Peer;
 use crate::directory::DirectoryEvent;
-use crate::interface::Event;
+use crate::interface::{Event, Failure};
 use crate::link::LinkEvent;
 use crate::messaging::MessagingEvent;
 use crate::path::PathEvent;
@@ -21,6 +21,7 @@ impl<P: Peer> Node<P> {
                 PartEvent::Ring(event) => self.on_ring_event(step, event),
                 PartEvent::Link(event) => self.on_link_event(step, event),
                 PartEvent::Messaging(event) => self.on_messaging_event(step, event),
+                PartEvent::Flight(event) => self.on_flight_event(step, event),
                 PartEvent::Subgroup(event) => self.on_subgroup_event(step, event),
                 PartEvent::Path(event) => self.on_path_event(step, event),
                 PartEvent::OpenPath(event) => self.on_open_path_event(step, event),
@@ -72,7 +73,17 @@ impl<P: Peer> Node<P> {
             MessagingEvent::MessageArrived { message, from } => self.on_message_arrived(step, message, from),
             MessagingEvent::RequestArrived { ask, request, from } => self.on_request_arrived(step, ask, request, from),
             MessagingEvent::Application(event) => Self::emit(step, event),
-            MessagingEvent::RequestEnded { token, result } => self.on_response(step, token, result),
+            MessagingEvent::RequestEnded { token, mut result } => {
+                if result == Err(Failure::NoPath) {
+                    result = Err(self.explain_missing_flight(step));
+                }
+                self.on_response(step, token, result);
+                self.depart_soon(step);
+            }
+            MessagingEvent::DepartureDue => self.depart_soon(step),
+            MessagingEvent::FlightAnswered { flight, answer } => {
+                part!(self, step, |ctx| self.flights.reply(ctx, flight, &answer));
+            }
             MessagingEvent::Forwarded(peer) => {
                 self.fingers.count_forwarded(peer);
                 part!(self, step, keyless | ctx | self.links.on_forwarded(ctx, peer));

@@ -11,6 +11,7 @@ use crate::codec::{Pieces, WireError, choice, encoded_len, from_bytes, from_shar
 use crate::connectivity::ConnectivityReport;
 use crate::context::{Addresses, Peer};
 use crate::directory::DirectoryMessage;
+use crate::flight::FlightMessage;
 use crate::interface::Lane;
 use crate::link::LinkMessage;
 use crate::messaging::MessagingMessage;
@@ -56,6 +57,8 @@ impl Hello {
     pub const LIMITED_CIRCUIT: u64 = 1 << 1;
     /// In [`features`](Self::features): the sender gives a ticket another value on each link, also in an open network.
     pub const LINK_TICKETS: u64 = 1 << 2;
+    /// In [`features`](Self::features): the sender carries flights.
+    pub const FLIGHTS: u64 = 1 << 3;
 }
 
 choice! {
@@ -97,6 +100,8 @@ choice! {
         16 => Stranded(Stranded),
         /// The connection should stay.
         17 => ClaimConnection(ClaimConnection),
+        /// Hidden messages on their way to the ring.
+        18 => Flight(FlightMessage<P>),
     }
 }
 
@@ -154,7 +159,9 @@ impl<P: Peer> Frame<P> {
     /// Returns the lane that carries the frame.
     pub fn lane(&self) -> Lane {
         match self {
+            Self::Flight(FlightMessage::Advert(_)) => Lane::Urgent,
             Self::Messaging(_)
+            | Self::Flight(_)
             | Self::Topics(_)
             | Self::CompareHeads(_)
             | Self::Directory(DirectoryMessage::Catalogue(_))
@@ -170,6 +177,7 @@ impl<P: Peer> Frame<P> {
     pub fn is_best_effort(&self) -> bool {
         match self {
             Self::Link(_) | Self::Messaging(_) | Self::Paper(_) => true,
+            Self::Flight(message) => !matches!(message, FlightMessage::Advert(_)),
             Self::Subgroup(message) => matches!(message, SubgroupMessage::Line(_)),
             Self::Path(message) => !matches!(
                 message,
@@ -198,7 +206,7 @@ impl<P: Peer> Frame<P> {
             Self::Hello(_) => "hello",
             Self::Link(_) | Self::Parting(_) | Self::ClaimConnection(_) => "link",
             Self::Ring(_) => "ring",
-            Self::Messaging(_) => "messaging",
+            Self::Messaging(_) | Self::Flight(_) => "messaging",
             Self::Subgroup(SubgroupMessage::Line(_)) => "line",
             Self::Subgroup(_) | Self::Closing(_) | Self::SizeLimit(_) | Self::Stranded(_) => "subgroup",
             Self::Path(_) | Self::OpenServer(_) | Self::Detour(_) => "path",

@@ -29,6 +29,8 @@ pub enum Input<P> {
     },
     /// A link to a peer has begun (design D46).
     LinkBegan(P),
+    /// The peer of that link runs a release without flights.
+    LacksFlights(P),
     /// A link has ended, but the peer may be alive. It has given this node up, or a frame was lost.
     LinkReset(P),
     /// How a peer is connected. It comes when the first connection opens, and when the answer changes.

@@ -46,6 +46,9 @@ impl<P: Peer> Node<P> {
         if self.subgroups.leads() {
             part!(self, step, over_paths | ctx | self.directory.repeat_table_key(ctx, peer));
         }
+        if self.flights.is_chosen(peer) {
+            self.refresh_soon(step);
+        }
         self.set_witness_reachable(step, peer, true);
         self.resume_catalogue(step, peer);
         self.resume_topics(step, peer);
@@ -57,6 +60,9 @@ impl<P: Peer> Node<P> {
         let is_held = self.find_use(peer).is_some();
         self.end_watch(step, peer, end);
         part!(self, step, keyless | ctx | self.messaging.on_peer_dead(ctx, peer));
+        if !self.flights.is_idle() && part!(self, step, |ctx| self.flights.on_link_ended(ctx, peer)) {
+            self.refresh_soon(step);
+        }
         if let LinkEnd::DialFailed(failure) = end {
             self.fingers.back_off(peer, step.now);
             self.end_paths(step, peer, end);
@@ -94,6 +100,7 @@ impl<P: Peer> Node<P> {
         self.connectivity.on_disconnected(peer);
         self.obstacles.forget_link(peer);
         self.forget_open_server(peer);
+        self.flights.forget_outdated(peer);
         self.links.forget_transport(peer);
         self.linked_peers.remove(&peer);
     }

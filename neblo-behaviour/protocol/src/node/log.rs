@@ -42,6 +42,7 @@ impl<P: Peer> Node<P> {
             | PartEvent::Directory(_)
             | PartEvent::Link(_)
             | PartEvent::Messaging(_)
+            | PartEvent::Flight(_)
             | PartEvent::ToSelf(_) => {}
         }
     }

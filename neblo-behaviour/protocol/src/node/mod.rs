@@ -26,6 +26,7 @@
 //! | stays in the ring | `upkeep`, `other_rings` |
 //! | moves data when a range gets another owner | `ranges` |
 //! | sends requests, and answers them | `ports`, `ring_port` |
+//! | hides the sender of a program's messages | `flights` |
 //! | learns who is in its subgroups | `members` |
 //! | hides its user | `anonymity`; under the paper's policy, `paper` |
 //! | serves and fetches without hiding | `open` |
@@ -49,6 +50,7 @@ mod connections;
 mod connectivity;
 mod consent;
 mod events;
+mod flights;
 mod frame;
 mod input;
 mod inspection;
@@ -87,6 +89,7 @@ use super::config::Config;
 use super::connectivity::Connectivity;
 use super::context::{Contact, Peer, Time};
 use super::directory::Directory;
+use super::flight::Flights;
 use super::interface::{Consent, Event};
 use super::line::Line;
 use super::link::{DialFailure, Links};
@@ -241,6 +244,7 @@ pub struct Node<P: Peer> {
     ring: Ring<P>,
     fingers: Fingers<P>,
     messaging: Messaging<P>,
+    flights: Flights<P>,
     subgroups: Subgroups<P>,
     paths: Paths<P>,
     directory: Directory<P>,
@@ -294,6 +298,8 @@ pub struct Node<P: Peer> {
     handlers: Handlers,
     /// Requests without a response so far.
     open_requests: BTreeMap<u64, ReplyTo<P>>,
+    /// Whether a timer runs after which hidden messages leave.
+    is_departure_due: bool,
     /// The time of the last input.
     now: Time,
     /// The last number of a request or timer.
@@ -331,7 +337,7 @@ impl<P: Peer> Node<P> {
         paths.set_people(subgroups.people());
         Self {
             keys,
-            sealing: sealing_keys::SealingKeys::new(secret),
+            sealing: sealing_keys::SealingKeys::new(secret, public),
             leader_keys: BTreeMap::new(),
             awaited_withdrawals: BTreeMap::new(),
             mechanism: if config.path_policy.is_paper() { &PaperPaths } else { &HardenedPaths },
@@ -340,6 +346,7 @@ impl<P: Peer> Node<P> {
             ring: Ring::new(config.probe_after + DEATHS_NOTICED_WITHIN),
             fingers: Fingers::new(config.delta),
             messaging: Messaging::new(config.return_way, config.carry_rate),
+            flights: Flights::new(config.carry_rate),
             subgroups,
             paths,
             directory: Directory::new(me, acknowledged_within),
@@ -375,6 +382,7 @@ impl<P: Peer> Node<P> {
             linked_peers: BTreeSet::new(),
             handlers: Handlers::default(),
             open_requests: BTreeMap::new(),
+            is_departure_due: false,
             now: Time(0),
             last_number: 0,
             logged_subgroup: None,
@@ -398,6 +406,7 @@ impl<P: Peer> Node<P> {
             Input::Late(late) => self.on_late(step, late),
             Input::Heard { from, at } => self.links.record_traffic(at, from),
             Input::LinkBegan(peer) => self.begin_link(step, peer),
+            Input::LacksFlights(peer) => self.flights.record_outdated(peer),
             Input::LinkReset(peer) => self.end_link(step, peer, LinkEnd::Reset),
             Input::Route { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
@@ -474,6 +483,7 @@ impl<P: Peer> Node<P> {
             Frame::Link(message) => self.on_link_message(step, from, message),
             Frame::Ring(message) => self.on_ring_message(step, from, message),
             Frame::Messaging(message) => self.on_messaging_message(step, from, message),
+            Frame::Flight(message) => self.on_flight_message(step, from, message),
             Frame::Subgroup(SubgroupMessage::Line(message)) => {
                 part!(self, step, keyless | ctx | self.line.on_message(ctx, from, &message));
             }
@@ -536,6 +546,7 @@ impl<P: Peer> Node<P> {
         part!(self, step, keyless | ctx | self.ring.set_contact(ctx, self.me.clone()));
         part!(self, step, |ctx| self.subgroups.on_addresses(ctx));
         self.mechanism.on_addresses(self, step);
+        self.emit_exit_contact(step);
         // This machine may be back on a network.
         self.upkeep.search_soon();
         // The members of a small ring learn the addresses in the next rounds.
@@ -549,6 +560,8 @@ impl<P: Peer> Node<P> {
             Timer::Messaging(timer) => {
                 self.messaging(step, |messaging, ctx, router| messaging.on_timer(ctx, router, timer));
             }
+            Timer::Flight(timer) => part!(self, step, |ctx| self.flights.on_timer(ctx, timer)),
+            Timer::Depart => self.depart(step),
             Timer::Subgroup(timer) => part!(self, step, |ctx| self.subgroups.on_timer(ctx, timer)),
             Timer::Path(timer) => {
                 part!(self, step, |ctx| self.paths.on_timer(ctx, timer));

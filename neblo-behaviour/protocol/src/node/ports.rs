@@ -44,13 +44,14 @@ pub(super) struct Handlers {
 
 impl<P: Peer> Node<P> {
     /// Sets or removes a handler. Applications cannot use NEBLO's own ports.
-    pub(super) fn set_handler(&mut self, port: u16, kind: HandlerKind, on: bool) {
+    pub(super) fn set_handler(&mut self, step: &mut Step<'_, P>, port: u16, kind: HandlerKind, on: bool) {
         if check_port(port).is_err() {
             return;
         }
         if on {
             self.handlers.ports.insert((port, kind));
             self.fingers.add_fine_levels(&self.ring);
+            self.wake_flights(step);
         } else {
             self.handlers.ports.remove(&(port, kind));
         }
@@ -120,7 +121,11 @@ impl<P: Peer> Node<P> {
         reply_to: ReplyTo<P>,
     ) {
         let (port, wait) = (PORT_REGISTRY, REGISTRY_WITHIN);
-        self.send_request(step, OutgoingRequest { recipients, port, to, payload, wait, via: None }, reply_to);
+        self.send_request(
+            step,
+            OutgoingRequest { recipients, port, to, payload, wait, via: None, hiding: None },
+            reply_to,
+        );
     }
 
     /// Sends a request. The response goes to `reply_to`.

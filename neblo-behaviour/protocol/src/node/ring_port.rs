@@ -57,7 +57,11 @@ impl<P: Peer> Node<P> {
         reply_to: ReplyTo<P>,
     ) {
         let (recipients, payload) = (Recipients::First(1), to_bytes(request));
-        self.send_request(step, OutgoingRequest { recipients, port: PORT_RING, to, payload, wait, via }, reply_to);
+        self.send_request(
+            step,
+            OutgoingRequest { recipients, port: PORT_RING, to, payload, wait, via, hiding: None },
+            reply_to,
+        );
     }
 
     /// Handles a request on the ring's own port.

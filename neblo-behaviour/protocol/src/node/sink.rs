@@ -9,6 +9,7 @@ use crate::client::{Client, ClientEvent, ClientTimer};
 use crate::connectivity::{Connectivity, ConnectivityEvent, ConnectivityTimer};
 use crate::context::{Contact, Part, Peer, Sink};
 use crate::directory::{Directory, DirectoryEvent, DirectoryMessage, DirectoryTimer};
+use crate::flight::{FlightEvent, FlightTimer, Flights};
 use crate::line::{Line, LineEvent, LineTimer};
 use crate::link::{LinkEvent, LinkTimer, Links};
 use crate::messaging::{Messaging, MessagingEvent, MessagingTimer};
@@ -58,6 +59,10 @@ pub enum Timer<P> {
     Topics(TopicTimer<P>),
     /// Ask further members for the leader's key.
     AskWitnesses,
+    /// A timer of flights.
+    Flight(FlightTimer),
+    /// Send the hidden messages that wait.
+    Depart,
 }
 
 /// An event of a part that `Node` has not handled yet.
@@ -65,6 +70,7 @@ pub(super) enum PartEvent<P> {
     Ring(RingEvent<P>),
     Link(LinkEvent<P>),
     Messaging(MessagingEvent<P>),
+    Flight(FlightEvent<P>),
     Subgroup(SubgroupEvent<P>),
     Path(PathEvent<P>),
     OpenPath(OpenPathEvent),
@@ -131,6 +137,7 @@ sinks! {
     Ring: Ring, Frame::Ring, JITTER_STEPS;
     Links: Link, Frame::Link, JITTER_STEPS;
     Messaging: Messaging, Frame::Messaging, NO_JITTER;
+    Flights: Flight, Frame::Flight, NO_JITTER;
     Subgroups: Subgroup, Frame::Subgroup, JITTER_STEPS;
     Paths: Path, Frame::Path, JITTER_STEPS;
     Directory: Directory, Frame::Directory, JITTER_STEPS;

@@ -73,7 +73,12 @@ impl<P: Peer> Ring<P> {
                 _ => (Hop::Nowhere, None),
             };
         }
-        if self.is_predecessors(target) {
+        let distance = me.address.distance_to(target);
+        let owner = self.successors.iter().position(|successor| me.address.distance_to(successor.address) >= distance);
+        // A roster names every owner. A needless forwarder could be the first relay of the message's flight.
+        let is_on_roster =
+            self.is_small() && owner.and_then(|at| self.successors.get(at)).filter(is_reachable).is_some();
+        if !is_on_roster && self.is_predecessors(target) {
             if let Some(predecessor) = predecessor {
                 return (hop_to(predecessor), Some(MAX_HOPS_BACK));
             }
@@ -82,8 +87,6 @@ impl<P: Peer> Ring<P> {
                 return (Hop::Nowhere, None);
             }
         }
-        let distance = me.address.distance_to(target);
-        let owner = self.successors.iter().position(|successor| me.address.distance_to(successor.address) >= distance);
         if let Some(owner) = owner {
             let (before, from_owner) = self.successors.split_at(owner);
             if let Some(owner) = from_owner.first().filter(is_reachable) {

@@ -11,7 +11,7 @@ use crate::address::OverlayAddr;
 use crate::codec::from_bytes;
 use crate::cost::JoinCost;
 use crate::leader_rpc::{Envelope, LeaderReply, LeaderRequest};
-use crate::seal::{Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
+use crate::seal::{ENCRYPTION_OVERHEAD, Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 
 /// Bytes of the number that makes each sealed message unique.
 const NUMBER: usize = 8;
@@ -21,7 +21,7 @@ const NUMBER: usize = 8;
 pub struct StandInKeys {
     peer: u32,
     finds_proofs: Arc<AtomicBool>,
-    /// Number of messages sealed so far.
+    /// The number of the next sealed message. No other peer has the same.
     sealed: AtomicU64,
     /// Its place on the ring. A first start has none, so that each seed draws another ring.
     pub place: Option<OverlayAddr>,
@@ -35,7 +35,7 @@ impl StandInKeys {
 
     /// Creates the keys of a peer that finds its proofs of work while `finds_proofs` is set.
     pub fn with_proofs(peer: u32, finds_proofs: Arc<AtomicBool>) -> Self {
-        Self { peer, finds_proofs, sealed: AtomicU64::new(0), place: None }
+        Self { peer, finds_proofs, sealed: AtomicU64::new(u64::from(peer) << 32), place: None }
     }
 
     /// Reads a sealed request to the leader without its key.
@@ -115,6 +115,18 @@ impl Keys<u32> for StandInKeys {
         let (to, rest) = body.split_at_checked(32)?;
         let plain = rest.get(..rest.len().checked_sub(NUMBER)?)?;
         (to == self.public(secret) && digest(&[body]).starts_with(tag)).then(|| plain.to_vec())
+    }
+
+    fn encrypt(&self, rng: &mut dyn Rng, key: &[u8; 32], plain: &[u8]) -> Vec<u8> {
+        let mut encrypted = rng.next_u64().to_le_bytes().to_vec();
+        encrypted.extend_from_slice(plain);
+        encrypted.extend(digest(&[key, &encrypted]));
+        encrypted
+    }
+
+    fn decrypt(&self, key: &[u8; 32], encrypted: &[u8]) -> Option<Vec<u8>> {
+        let (body, tag) = encrypted.split_last_chunk::<{ ENCRYPTION_OVERHEAD - NUMBER }>()?;
+        body.get(NUMBER..).filter(|_| digest(&[key, body]) == *tag).map(<[u8]>::to_vec)
     }
 
     fn seal_layer(&self, rng: &mut dyn Rng, key: &[u8; 32], head: &[u8; LAYER_PLAIN], rest: &mut [u8]) -> [u8; LAYER] {

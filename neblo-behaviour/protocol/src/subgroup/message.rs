@@ -45,7 +45,7 @@ record! {
 }
 
 /// Returns the addresses that a peer includes in its statement.
-pub(super) fn stated_addresses<P: Peer>(me: &Contact<P>) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn stated_addresses<P: Peer>(me: &Contact<P>) -> impl Iterator<Item = &[u8]> {
     me.addresses().filter(|address| address.len() <= MAX_ADDRESS_LEN).take(MAX_ADDRESSES)
 }
 

@@ -10,6 +10,7 @@ mod diversity;
 mod early;
 mod endurance;
 mod entering;
+mod flights;
 mod flood;
 mod growing;
 mod hops;

@@ -290,6 +290,7 @@ impl Behaviour {
             NodeEvent::Isolated => Event::Isolated,
             NodeEvent::ClientMode(is_client) => Event::ModeChanged(if is_client { Mode::Client } else { Mode::Server }),
             NodeEvent::KnownPeerDropped(peer) => Event::KnownPeerDropped(peer),
+            NodeEvent::MustUpgrade(peer) => return self.shared.outdated_peers.lock().record(self.timers.now(), peer),
             NodeEvent::Parting(peer) => return self.on_parting(peer),
             NodeEvent::ConnectionClaimed(peer) => return self.disown_connections(peer),
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },

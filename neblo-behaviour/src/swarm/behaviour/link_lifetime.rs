@@ -52,6 +52,7 @@ fn is_from_link(input: &Input<PeerId>, peer: PeerId) -> bool {
     match input {
         Input::Received { from, .. }
         | Input::LinkBegan(from)
+        | Input::LacksFlights(from)
         | Input::Route { peer: from, .. }
         | Input::KeepAlive { peer: from, .. } => *from == peer,
         _ => false,
@@ -179,6 +180,9 @@ impl Behaviour {
         state.peer_frame_connection = Some(id);
         if is_new_link {
             self.inputs.push_back(Input::LinkBegan(peer));
+            if hello.features & Hello::FLIGHTS == 0 {
+                self.inputs.push_back(Input::LacksFlights(peer));
+            }
             self.inputs.extend(connection.public_address.clone().map(|address| Input::Remote { peer, address }));
             if self.addresses.circuit_relays().contains(&peer) {
                 self.watch_circuit_relays();

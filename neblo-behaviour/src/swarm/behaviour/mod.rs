@@ -219,7 +219,7 @@ impl Behaviour {
         let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
         let greeting = Hello {
             versions: Hello::VERSION_1,
-            features: Hello::LINK_TICKETS,
+            features: Hello::LINK_TICKETS | Hello::FLIGHTS,
             incarnation: rng.next_u64(),
             max_frame: MAX_FRAME as u32,
             ..Hello::default()

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use libp2p_identity::PeerId;
 use neblo_protocol::address::OverlayAddr;
-use neblo_protocol::interface::{Command, Failure, HandlerKind, Recipients};
+use neblo_protocol::interface::{Command, Failure, HandlerKind, Recipients, Token};
 
 use super::receivers::Jobs;
 use super::{Handle, Messages, Pending, Request, Requests, ResponseHandle};
@@ -15,7 +16,9 @@ use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 /// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
 /// [connections](crate::net).
 ///
-/// A message goes to the nodes that own an address. It names no sender, and nobody answers it. A request brings a response back:
+/// Messages and requests hide their sender as [questions](Self::ask) do, and wait for four people.
+///
+/// A message goes to the nodes that own an address. Nobody answers it. A request brings a response back:
 ///
 /// ```no_run
 /// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), neblo_behaviour::Failure> {
@@ -43,12 +46,13 @@ use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 impl Handle {
     /// Sends a message to the owners of an address (`UD_send` in the paper). Returns once all copies have left this node.
     ///
-    /// The message may still get lost. Use [`request`](Self::request) if you need to know.
+    /// The message may still get lost, or overtake an earlier one. Use [`request`](Self::request) if you need to know.
     ///
     /// # Errors
     ///
     /// - [`NoRoute`](Failure::NoRoute): this node has not joined a network, or has lost its neighbours.
     /// - [`Invalid`](Failure::Invalid): the message is longer than 64 KiB, or there are no such owners.
+    /// - [`TooWeak`](Failure::TooWeak), [`OutdatedPeers`](Failure::OutdatedPeers): the same as for [`ask`](Self::ask).
     pub async fn send(
         &self,
         recipients: impl Into<Recipients>,
@@ -57,7 +61,7 @@ impl Handle {
         payload: Vec<u8>,
     ) -> Result<(), Failure> {
         let recipients = recipients.into();
-        self.run_briefly(|token| Command::Send { token, recipients, port, to, payload }).await.map(drop)
+        self.run_long(|token| self.create_message(token, recipients, port, to, payload)).await.map(drop)
     }
 
     /// Sends a request to the owners of an address (`REQ_send` in the paper). Returns a [`ResponseHandle`] for the first good response.
@@ -78,7 +82,8 @@ impl Handle {
         Ok(response)
     }
 
-    /// Sends a message like [`send`](Self::send), but never waits. It suits handlers.
+    /// Sends a message like [`send`](Self::send), but never waits. It suits handlers. Among too few people, the node keeps the message
+    /// until this handle's deadline.
     ///
     /// # Errors
     ///
@@ -91,7 +96,7 @@ impl Handle {
         payload: Vec<u8>,
     ) -> Result<(), Failure> {
         let (token, recipients) = (self.shared.next_number(), recipients.into());
-        self.try_submit(Request::Notify(Command::Send { token, recipients, port, to, payload }))
+        self.try_submit(Request::Notify(self.create_message(token, recipients, port, to, payload)))
     }
 
     /// Sends a request like [`request`](Self::request), but never waits. It suits handlers.
@@ -112,6 +117,28 @@ impl Handle {
         Ok(response)
     }
 
+    fn create_message(
+        &self,
+        token: Token,
+        recipients: Recipients,
+        port: u16,
+        to: OverlayAddr,
+        payload: Vec<u8>,
+    ) -> Command<PeerId> {
+        if self.is_open {
+            return Command::Send { token, recipients, port, to, payload };
+        }
+        Command::SendHidden {
+            token,
+            recipients,
+            port,
+            to,
+            payload,
+            timeout: self.deadline,
+            allow_weak: self.allows_weak(),
+        }
+    }
+
     fn create_request(
         &self,
         recipients: Recipients,
@@ -123,7 +150,11 @@ impl Handle {
         let guard = self.create_guard();
         let token = guard.token;
         let (reply, answer) = oneshot::channel();
-        let command = Command::Request { token, recipients, port, to, payload, timeout };
+        let command = if self.is_open {
+            Command::Request { token, recipients, port, to, payload, timeout }
+        } else {
+            Command::RequestHidden { token, recipients, port, to, payload, timeout, allow_weak: self.allows_weak() }
+        };
         let mut response = ResponseHandle::new(answer, guard, timeout.saturating_add(self.polled_within));
         response.unanswered = self.unanswered.as_ref().map(|all| all.add((recipients, port, to)));
         (Request::Run { token, command, pending: Pending::Once(reply) }, response)

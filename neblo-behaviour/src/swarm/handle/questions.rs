@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
 use neblo_protocol::address::OverlayAddr;
+use neblo_protocol::backoff::Backoff;
 use neblo_protocol::interface::{Failure, Recipients};
 
 use super::{Handle, RETRY_AFTER};
 use crate::swarm::callbacks::{Ask, Responder};
 
-/// Time limit for one answer. Then the question is sent again.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// Time limit for one answer. Then the question is sent again. The limit doubles, so that repeats do not clog a slow line.
+const ANSWER_WITHIN: Backoff = Backoff { first: Duration::from_secs(5), longest: Duration::from_secs(20) };
+/// Time before the deadline at which the node says why a question has no answer.
+const EXPLAIN_BEFORE: Duration = Duration::from_millis(10);
 /// Questions that one handler answers at once. Up to 64 more wait.
 const MAX_HANDLED: usize = 64;
 
@@ -37,6 +40,9 @@ const MAX_HANDLED: usize = 64;
 ///
 /// The name `oracle` has an overlay address, and one of the nodes owns that address. Nobody chooses which one. All nodes should therefore
 /// answer, and start to do so before they [`subscribe`](Self::subscribe).
+///
+/// A question crosses two relays, sealed, before it enters the ring. So no single member learns both who asks and what. That needs four
+/// people, or [consent](Self::allow_weak_anonymity). [`without_anonymity`](Self::without_anonymity) takes the direct route.
 impl Handle {
     /// Answers the questions that other nodes send to `port`. `handler` returns the answer, or `None` to refuse.
     ///
@@ -69,6 +75,8 @@ impl Handle {
     /// # Errors
     ///
     /// - [`NotSubscribed`](Failure::NotSubscribed): this node has not joined a network.
+    /// - [`TooWeak`](Failure::TooWeak): fewer than four people were online until the deadline.
+    /// - [`OutdatedPeers`](Failure::OutdatedPeers): they were four, but some [must upgrade](Self::list_outdated_peers).
     /// - [`NoReceiver`](Failure::NoReceiver): the owner does not answer on this port.
     /// - [`Refused`](Failure::Refused): the owner's handler returned `None`.
     /// - [`Invalid`](Failure::Invalid): the port is below 1,024, or the question is longer than 64 KiB.
@@ -116,12 +124,16 @@ impl Handle {
         question: Vec<u8>,
         last: &mut Option<Failure>,
     ) -> Result<Vec<u8>, Failure> {
-        use Failure::{NextHopDied, NoRoute, NotYet, Overloaded, TimedOut};
+        let mut time_outs = 0;
         loop {
-            let response = self.request(recipients, port, to, question.clone(), ANSWER_WITHIN).await?;
+            let within = ANSWER_WITHIN.after(time_outs).min(self.deadline.saturating_sub(EXPLAIN_BEFORE));
+            let response = self.request(recipients, port, to, question.clone(), within).await?;
             match response.wait().await {
-                Err(NoRoute) if self.address().await?.is_none() => return Err(Failure::NotSubscribed),
-                Err(failure @ (NoRoute | NextHopDied | TimedOut | Overloaded | NotYet)) => *last = Some(failure),
+                Err(Failure::NoRoute) if self.address().await?.is_none() => return Err(Failure::NotSubscribed),
+                Err(failure) if failure.is_retryable() => {
+                    time_outs += u32::from(failure == Failure::TimedOut);
+                    *last = Some(failure);
+                }
                 answer => return answer,
             }
             self.clock().sleep(RETRY_AFTER).await;

@@ -81,7 +81,8 @@ impl Handle {
 
     /// Lists the peers that must upgrade. This node has refused them within the last hour, because their release is too old.
     ///
-    /// A circle needs 0.2.6 or a later one. An open network with anonymous paths needs a later one.
+    /// A circle needs 0.2.6 or a later one. An open network with anonymous paths needs a later one. So does a node that should carry
+    /// [hidden messages](Self::ask): it is listed once a call has failed for lack of it.
     ///
     /// It lists only peers that this node has asked for a link, and members of its circle. Any stranger could claim such a release.
     pub fn list_outdated_peers(&self) -> Vec<PeerId> {

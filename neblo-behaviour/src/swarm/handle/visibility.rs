@@ -24,6 +24,8 @@ use crate::swarm::{crowd::Trust, offers::Anonymity};
 impl Handle {
     /// Returns a handle whose services, offers and streams do not hide this node. The leader and the other end's last relay see it.
     ///
+    /// Its messages, requests and questions take the direct route, among any number of people. The next node reads them, and sees this one.
+    ///
     /// The other end stays hidden. So does all that this node does through other handles, and so do lookups.
     #[must_use]
     pub fn without_anonymity(self) -> Self {

@@ -17,7 +17,8 @@ pub(super) async fn start_pair(net: &Testnet) -> Vec<Node> {
 pub(super) async fn measure_round_trip(net: &Testnet, nodes: &[Node]) -> Duration {
     let to = nodes[1].handle().address().await.unwrap().unwrap();
     let began = net.elapsed();
-    let request = nodes[0].handle().request(1, PORT, to, b"?".to_vec(), 10 * SECOND).await.unwrap();
+    let request =
+        nodes[0].handle().clone().without_anonymity().request(1, PORT, to, b"?".to_vec(), 10 * SECOND).await.unwrap();
     assert_eq!(request.wait().await.unwrap(), b"?");
     net.elapsed() - began
 }

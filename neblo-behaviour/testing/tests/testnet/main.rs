@@ -3,6 +3,7 @@
 mod circles;
 mod codes;
 mod faults;
+mod flights;
 mod guests;
 mod healing;
 mod hosts;

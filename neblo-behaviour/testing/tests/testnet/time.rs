@@ -35,7 +35,7 @@ fn a_stalled_machine_wakes_no_task_and_reads_nothing() {
 
         let (began, to) = (net.elapsed(), nodes[1].handle().address().await.unwrap().unwrap());
         nodes[1].stall(SECOND / 2);
-        nodes[0].handle().ask(to, links::PORT, "?").await.unwrap();
+        nodes[0].handle().clone().without_anonymity().ask(to, links::PORT, "?").await.unwrap();
         assert!(net.elapsed() - began > SECOND / 2);
     });
 }
@@ -64,7 +64,13 @@ fn time_stands_still_while_a_handler_works() {
             responder.respond(handle.clock().elapsed(began).is_zero().then(Vec::new));
         };
         nodes[0].handle().set_request_receiver(2_000, slow).await.unwrap();
-        let request = nodes[0].handle().request(1, 2_000, OverlayAddr(1), vec![], SECOND).await.unwrap();
+        let request = nodes[0]
+            .handle()
+            .clone()
+            .without_anonymity()
+            .request(1, 2_000, OverlayAddr(1), vec![], SECOND)
+            .await
+            .unwrap();
         assert_eq!(request.wait().await, Ok(vec![]));
     });
 }
@@ -76,10 +82,13 @@ fn a_handler_may_block_until_the_network_answers() {
         let [here, there] = [0, 1].map(|at| nodes[at].handle().address());
         let (here, there) = (here.await.unwrap().unwrap(), there.await.unwrap().unwrap());
         let pass_on = move |handle: &Handle, ask: Ask, responder: Responder| {
-            responder.respond(futures::executor::block_on(handle.ask(there, links::PORT, ask.payload)).ok());
+            responder.respond(
+                futures::executor::block_on(handle.clone().without_anonymity().ask(there, links::PORT, ask.payload))
+                    .ok(),
+            );
         };
         nodes[0].handle().set_request_receiver(3_000, pass_on).await.unwrap();
-        assert_eq!(nodes[1].handle().ask(here, 3_000, "echo").await.unwrap(), b"echo");
+        assert_eq!(nodes[1].handle().clone().without_anonymity().ask(here, 3_000, "echo").await.unwrap(), b"echo");
     });
 }
 

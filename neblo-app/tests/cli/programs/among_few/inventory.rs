@@ -13,7 +13,7 @@ const PROBED: &str = "
     client Connection: open_stream
     client Listener: ready
     client Topic: post post_later withdraw withdraw_later
-    behaviour Handle: ready dial dial_name open listen serve offer announce connect connect_early lookup send without_anonymity
+    behaviour Handle: ready dial dial_name open listen serve offer announce connect connect_early lookup send ask without_anonymity
     behaviour Connection: open_stream
     behaviour Listener: ready
     behaviour Transport: new
@@ -28,7 +28,9 @@ const BUILT_ON_PROBED: &str = "
     app Files: publish get search unpublish
     app Service: publish publish_bytes get search unpublish expose unexpose connect
     client Node: listen_with
-    behaviour Handle: listen_with open_key open_key_early find search
+    behaviour Handle: listen_with open_key open_key_early find search ask_copies request try_request try_send
+    behaviour ResponseHandle: test wait
+    behaviour Store: get put
     behaviour Finder: look_up collect
     behaviour Race: run
     behaviour Connector: new
@@ -41,17 +43,15 @@ const BUILT_ON_PROBED: &str = "
 const EXCEPTIONS: &str = "
     neblo: keep
     behaviour Handle: withdraw with_weak_anonymity
-    behaviour Handle: ask ask_copies answer request try_request try_send owns message_receiver request_receiver handle_ranges
+    behaviour Handle: answer owns message_receiver request_receiver handle_ranges
     behaviour Handle: set_message_forwarder set_message_receiver set_request_forwarder set_request_receiver set_response_forwarder
     behaviour Handle: set_migration_handler set_regeneration_handler clear_handlers clear_range_handlers
-    behaviour ResponseHandle: test wait
     behaviour Forwarder: forward
     behaviour MessageReceiver: receive
     behaviour RequestReceiver: receive
     behaviour MigrationHandler: migrate
     behaviour RegenerationHandler: regenerate
     behaviour Builder: start
-    behaviour Store: get put
 ";
 
 /// These are a member's part in its circle. They hide nobody among any number of people.

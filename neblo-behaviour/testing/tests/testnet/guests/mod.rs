@@ -51,10 +51,15 @@ fn measure_cover(all: &[Application]) -> u32 {
 
 /// Lets each node ask the owners of some addresses.
 async fn expect_answers(all: &[Application]) {
+    expect_answers_with(all, all.len() < 4).await;
+}
+
+async fn expect_answers_with(all: &[Application], allows_weak: bool) {
     for (number, application) in all.iter().enumerate() {
+        let handle = application.handle().with_deadline(20 * SECOND).with_weak_anonymity(allows_weak);
         for question in 0..4 {
             let name = format!("question {question} of {number}");
-            let answer = application.handle().with_deadline(20 * SECOND).ask(name.as_str(), PORT, "hello").await;
+            let answer = handle.ask(name.as_str(), PORT, "hello").await;
             assert_eq!(answer.as_deref(), Ok(&b"hello"[..]), "{name}");
         }
     }

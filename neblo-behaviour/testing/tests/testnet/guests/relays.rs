@@ -40,7 +40,7 @@ fn a_relay_with_limits_is_spared_and_calls_say_so_at_once() {
             assert!(failure.to_string().contains("circuits with limits") && !failure.is_retryable(), "{failure}");
             assert_eq!(net.elapsed(), began);
         }
-        expect_answers(&all).await;
+        expect_answers_with(&all, true).await;
         net.wait_until(async || all[0].with_seen(|seen| seen.open_circuits) == 0).await;
         net.advance(20 * MINUTE).await;
         assert!(all.iter().all(is_short));

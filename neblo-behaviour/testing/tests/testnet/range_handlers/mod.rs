@@ -41,14 +41,20 @@ async fn start_pair(net: &Testnet) -> [Node; 2] {
     pair
 }
 
+/// Returns a handle that hides among four nodes, and goes on among fewer.
+fn with_consent(node: &Node) -> Handle {
+    node.handle().clone().with_weak_anonymity(true)
+}
+
 async fn put_values(node: &Node, addresses: impl IntoIterator<Item = OverlayAddr>) -> Vec<OverlayAddr> {
-    let put = async |to: OverlayAddr| node.handle().ask(to, PUT, to.to_string()).await.map(|_| to).unwrap();
+    let put = async |to: OverlayAddr| with_consent(node).ask(to, PUT, to.to_string()).await.map(|_| to).unwrap();
     futures::stream::iter(addresses).map(put).buffered(32).collect().await
 }
 
 async fn expect_values(node: &Node, addresses: &[OverlayAddr]) {
-    let get =
-        async |to: &OverlayAddr| assert_eq!(node.handle().ask(*to, GET, "").await, Ok(to.to_string().into_bytes()));
+    let get = async |to: &OverlayAddr| {
+        assert_eq!(with_consent(node).ask(*to, GET, "").await, Ok(to.to_string().into_bytes()))
+    };
     futures::stream::iter(addresses).for_each_concurrent(32, get).await;
 }
 
@@ -86,7 +92,7 @@ fn the_overlays_store_denies_and_loses_no_value_while_nodes_join_and_leave() {
         };
         tokio::select! { biased; () = changing => {}, () = using => {} }
         expect_values(&first, &stored).await;
-        assert_eq!(first.handle().ask("absent", GET, "").await, Err(Failure::Refused));
+        assert_eq!(with_consent(&first).ask("absent", GET, "").await, Err(Failure::Refused));
     });
 }
 
@@ -119,9 +125,9 @@ fn an_address_that_comes_back_during_its_migration_is_not_denied() {
         let moved = take_range_back(&net, &first).await;
         net.advance(2 * MINUTE).await;
 
-        assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::NotYet));
+        assert_eq!(with_consent(&first).ask(moved, GET, "").await, Err(Failure::NotYet));
         release.send_replace(true);
-        assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::Refused));
+        assert_eq!(with_consent(&first).ask(moved, GET, "").await, Err(Failure::Refused));
     });
 }
 
@@ -421,10 +427,10 @@ fn a_requester_waits_while_the_owner_answers_not_yet() {
             std::future::ready(())
         };
         tokio::spawn(owner.handle().request_receiver(GET).await.unwrap().for_each(answer));
-        assert_eq!(asker.handle().ask(to, GET, "").await.unwrap(), b"now");
+        assert_eq!(with_consent(&asker).ask(to, GET, "").await.unwrap(), b"now");
         net.advance(10 * SECOND).await;
-        assert_eq!(asker.handle().ask(to, GET, "").await, Err(Failure::NotYet));
-        let response = asker.handle().request(1, GET, to, vec![], 3 * SECOND).await.unwrap();
+        assert_eq!(with_consent(&asker).ask(to, GET, "").await, Err(Failure::NotYet));
+        let response = with_consent(&asker).request(1, GET, to, vec![], 3 * SECOND).await.unwrap();
         assert_eq!(response.wait().await, Err(Failure::NotYet));
     });
 }
