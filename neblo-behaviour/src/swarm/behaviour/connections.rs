@@ -186,13 +186,14 @@ impl Behaviour {
         self.inputs.push_back(Input::CircuitRelays(relays));
     }
 
-    /// Reads the peer's clock from the first Hello on a connection. The time in a later Hello may be stale.
+    /// Reads the peer's clock from a Hello. Only in the first one on a connection, the time cannot be stale.
     pub(super) fn record_clock(&mut self, peer: PeerId, id: ConnectionId, hello: &Hello) {
         let connection = self.peers.get(&peer).and_then(|state| state.connections.get(&id));
-        if let Some(clock) = hello.clock
-            && connection.is_some_and(|connection| connection.incarnation.is_none())
-        {
+        let Some((clock, connection)) = hello.clock.zip(connection) else { return };
+        if connection.incarnation.is_none() {
             self.time.record_clock(peer, self.shared.clock.unix_seconds(), clock);
+        } else {
+            self.time.record_later_clock(peer, self.shared.clock.unix_seconds(), clock);
         }
     }
 

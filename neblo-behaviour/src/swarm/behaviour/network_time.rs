@@ -21,22 +21,39 @@ const MAX_HELLO_WAIT: u64 = 10;
 pub(super) struct NetworkTime {
     /// Seconds that each connected peer's clock is ahead of ours.
     clocks: BTreeMap<PeerId, i64>,
+    /// Peers whose clocks were discarded. Their connections may have stayed, so a later Hello must do.
+    discarded: BTreeSet<PeerId>,
     /// Seconds that the network is ahead of our clock.
     ahead: i64,
     /// Uptime and our clock at the last reading.
     last: Option<(Time, u64)>,
 }
 
+/// Returns the seconds that a peer's clock is ahead of ours.
+fn measure_lead(own: u64, theirs: u64) -> i64 {
+    let signed = |clock| i64::try_from(clock).unwrap_or(i64::MAX);
+    let ahead = signed(theirs).saturating_sub(signed(own));
+    if ahead.unsigned_abs() <= MAX_HELLO_WAIT { 0 } else { ahead }
+}
+
 impl NetworkTime {
     pub(super) fn record_clock(&mut self, peer: PeerId, own: u64, theirs: u64) {
-        let signed = |clock| i64::try_from(clock).unwrap_or(i64::MAX);
-        let ahead = signed(theirs).saturating_sub(signed(own));
-        self.clocks.insert(peer, if ahead.unsigned_abs() <= MAX_HELLO_WAIT { 0 } else { ahead });
+        self.discarded.remove(&peer);
+        self.clocks.insert(peer, measure_lead(own, theirs));
+    }
+
+    /// Records a clock from a Hello that may have waited through a sleep. Such a one is behind, so the latest time counts.
+    pub(super) fn record_later_clock(&mut self, peer: PeerId, own: u64, theirs: u64) {
+        if self.discarded.contains(&peer) {
+            let ahead = self.clocks.entry(peer).or_insert(i64::MIN);
+            *ahead = measure_lead(own, theirs).max(*ahead);
+        }
     }
 
     /// Removes a disconnected peer.
     pub(super) fn forget(&mut self, peer: &PeerId) {
         self.clocks.remove(peer);
+        self.discarded.remove(peer);
     }
 
     /// Seconds that the network is ahead of our clock, as of the last reading.
@@ -58,7 +75,7 @@ impl NetworkTime {
         if let Some((before, clock)) = self.last
             && own.abs_diff(clock.saturating_add(now.since(before).as_secs())) > MAX_DRIFT
         {
-            self.clocks.clear();
+            self.discarded.extend(std::mem::take(&mut self.clocks).into_keys());
         }
         if self.last.is_none_or(|(_, clock)| clock != own) {
             self.ahead = self.median(held);
@@ -117,5 +134,18 @@ mod tests {
         assert_eq!(time.unix(later(0), 10_000, &held), 13_600);
         assert_eq!(time.unix(later(60), 10_061, &held), 13_661);
         assert_eq!(time.unix(later(61), 13_661, &held), 13_661);
+    }
+
+    #[test]
+    fn after_a_jump_the_latest_hello_on_each_connection_counts() {
+        let (mut time, held) = of(&[0; 3]);
+        let later = |secs| Time(0) + Duration::from_secs(secs);
+        held.iter().for_each(|peer| time.record_later_clock(*peer, 10_000, 70_000));
+        assert_eq!(time.unix(later(0), 10_000, &held), 10_000);
+        assert_eq!(time.unix(later(1), 90_001, &held), 90_001);
+        for theirs in [9_000, 10_001, 9_500] {
+            held.iter().for_each(|peer| time.record_later_clock(*peer, 90_001, theirs));
+        }
+        assert_eq!(time.unix(later(2), 90_002, &held), 10_002);
     }
 }
