@@ -22,7 +22,7 @@ pub(crate) struct Record {
     signature: Vec<u8>,
 }
 
-/// The address of a name's record. The store has its first copy there.
+/// The address to which the lookups of a name go.
 pub(crate) fn address_of(name: &str) -> OverlayAddr {
     OverlayAddr::from(name)
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use futures::StreamExt;
-use neblo_behaviour::store::{self, Store};
+use neblo_behaviour::store::{self, MemoryBackend, Store};
 use neblo_behaviour::{Ask, Handle, OverlayAddr, Passage, Responder, Transit};
 use serde::{Deserialize, Serialize};
 
@@ -47,7 +47,9 @@ pub(crate) struct Service {
 impl Service {
     /// Starts the service. Call this before the node subscribes.
     pub(crate) async fn start(handle: &Handle, time_to_live: Duration) -> Result<Self> {
-        let (store, running) = Store::builder(STORE_PORT, FirstSigner).start(handle).await?;
+        // A real service takes a `SqliteBackend`, so that names outlast their nodes.
+        let builder = Store::builder(STORE_PORT, FirstSigner).with_backend(MemoryBackend::default());
+        let (store, running) = builder.start(handle).await?;
         tokio::spawn(running);
         let reader = store.clone();
         let lookups = handle.request_receiver(LOOKUP_PORT).await?;
@@ -59,12 +61,14 @@ impl Service {
     /// Registers a record with all its owners.
     pub(crate) async fn register(&self, record: &Record) -> Result<()> {
         match self.store.put(&record.name, bytes(record), LIFETIME).await {
-            Err(store::Error::Superseded) => bail!("{:?} is taken by another key, or has a later version", record.name),
+            Err(store::Error::Superseded { .. }) => {
+                bail!("{:?} is taken by another key, or has a later version", record.name)
+            }
             stored => stored.map(drop).context("not registered"),
         }
     }
 
-    /// Looks up a name. It asks the first owner, so that forwarders can answer, and then the store.
+    /// Looks up a name. It asks the owner of its address, so that forwarders can answer, and then the store.
     pub(crate) async fn resolve(&self, name: &str) -> Result<Found> {
         if let Ok(reply) = self.handle.ask(address_of(name), LOOKUP_PORT, name).await
             && let Ok(found) = serde_json::from_slice::<Found>(&reply)
@@ -82,7 +86,7 @@ async fn read(store: &Store, name: &[u8]) -> Result<Option<Found>> {
     Ok(Some(Found { record: serde_json::from_slice(&value)?, cached: false }))
 }
 
-/// Answers a lookup as the first owner. After a refusal, the requester asks the store itself.
+/// Answers a lookup from the store. After a refusal, the requester asks the store itself.
 async fn answer(store: Store, (ask, responder): (Ask, Responder)) {
     let found = read(&store, &ask.payload).await.ok().flatten();
     responder.respond(found.map(|found| bytes(&found)));

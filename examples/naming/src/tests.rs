@@ -1,6 +1,5 @@
 use example_nodes::until;
 use neblo_behaviour::Ownership;
-use neblo_behaviour::protocol::messaging::placement;
 
 use super::*;
 use crate::record::address_of;
@@ -33,21 +32,13 @@ fn a_name_outlives_its_owner() {
     neblo_testing::run(async |net| {
         net.set_delay(Duration::from_millis(50));
         let (mut nodes, mut services) = start(&Wiring::Testnet(net), 8, Duration::ZERO).await.unwrap();
-        // One node may own several copies. The first owner of this name does not own the second copy.
-        let mut name = String::new();
-        let owner = 'found: loop {
-            name.push('a');
-            for (nth, node) in nodes.iter().enumerate() {
-                let owns =
-                    async |copy| node.handle.owns(placement(address_of(&name), copy)).await == Ok(Ownership::Yes);
-                if owns(0).await && !owns(1).await {
-                    break 'found nth;
-                }
-            }
-        };
-        services[0].register(&Record::sign(&Keypair::generate_ed25519(), &name, "1", 1).unwrap()).await.unwrap();
+        let (name, mut owner) = ("a", 0);
+        while nodes[owner].handle.owns(address_of(name)).await != Ok(Ownership::Yes) {
+            owner += 1;
+        }
+        services[0].register(&Record::sign(&Keypair::generate_ed25519(), name, "1", 1).unwrap()).await.unwrap();
         drop((nodes.remove(owner), services.remove(owner)));
-        let found = async || services[0].resolve(&name).await.is_ok_and(|found| found.record.value == "1");
+        let found = async || services[0].resolve(name).await.is_ok_and(|found| found.record.value == "1");
         until("an answer by the new owner", DEADLINE, found).await.unwrap();
     });
 }

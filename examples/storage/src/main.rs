@@ -53,13 +53,13 @@ struct Options {
 /// Returns the number of lost blocks.
 async fn run(wiring: &Wiring, options: &Options) -> Result<usize> {
     let Options { nodes, blocks, size, copies, kill, rounds, seed } = *options;
-    ensure!((1..=8).contains(&copies), "--copies {copies}: an address has 1 to 8 owners");
+    ensure!((1..=8).contains(&copies), "--copies {copies}: a block has 1 to 8 copies");
     ensure!(size <= MAX_VALUE_LEN, "--size {size}: a value has at most {MAX_VALUE_LEN} bytes");
     ensure!(
         kill < usize::from(copies),
         "--kill {kill} could kill all owners of a block: use fewer than --copies {copies}"
     );
-    ensure!(nodes > kill + 1, "--nodes {nodes}: too few to kill {kill} of them and go on");
+    ensure!(nodes > kill + 1, "--nodes {nodes}: two nodes must be left when {kill} are killed");
     let mut world = World::start(wiring, nodes, copies, StdRng::seed_from_u64(seed)).await?;
     world.store(blocks, size).await?;
     println!("stored     {blocks} blocks of {size} bytes on {nodes} nodes, {copies} copies each");

@@ -5,9 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use example_nodes::{Node, Wiring, network, until};
 use futures::StreamExt;
-use neblo_behaviour::protocol::messaging::placement;
-use neblo_behaviour::store::{Backend, ContentHash, MemoryBackend, Store};
-use neblo_behaviour::{AddrRange, Config, OverlayAddr};
+use neblo_behaviour::store::{Backend, ContentHash, Key, MemoryBackend, Store};
+use neblo_behaviour::{Config, OverlayAddr};
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt};
 
@@ -26,7 +25,7 @@ pub(crate) struct World {
     /// The store of each node, and the memory in which its blocks lie.
     stores: Vec<(Store, MemoryBackend)>,
     /// The keys of the blocks.
-    blocks: Vec<[u8; 32]>,
+    blocks: Vec<Key>,
     copies: u8,
     rng: StdRng,
 }
@@ -36,11 +35,12 @@ fn config() -> Config {
     Config::default().with_network("storage example").with_subgroups(false).with_join_cost(0)
 }
 
-/// Starts the store on a node. Call this before the node joins.
+/// Starts the store on a node. A real program takes a `SqliteBackend`, which outlasts it.
 async fn start_store(node: &Node, copies: u8) -> Result<(Store, MemoryBackend)> {
     let memory = MemoryBackend::default();
     let builder = Store::builder(PORT, ContentHash::new()).with_copies(copies).with_backend(memory.clone());
-    let (store, running) = builder.start(&node.handle).await?;
+    // One person runs all nodes, so the calls may go on among fewer than four.
+    let (store, running) = builder.start(&node.handle.clone().with_weak_anonymity(true)).await?;
     tokio::spawn(running);
     Ok((store, memory))
 }
@@ -85,19 +85,11 @@ impl World {
         futures::stream::iter(reading).buffer_unordered(AT_ONCE).filter(|read| std::future::ready(*read)).count().await
     }
 
-    /// Number of copies that their owner does not have.
-    async fn missing(&self) -> usize {
-        let mut owners: Vec<(AddrRange, &MemoryBackend)> = Vec::new();
-        for (node, (_, memory)) in self.nodes.iter().zip(&self.stores) {
-            let range = node.handle.status().await.ok().and_then(|status| status.range);
-            owners.extend(range.map(|range| (range, memory)));
-        }
-        let is_missing = |(at, copy): &(OverlayAddr, u8)| {
-            let has_block = |memory: &MemoryBackend| matches!(memory.clone().read(*at), Ok(Some(_)));
-            !owners.iter().any(|(range, memory)| range.contains(placement(*at, *copy)) && has_block(memory))
-        };
-        let addresses = self.blocks.iter().map(|key| OverlayAddr::hash(&[key]));
-        addresses.flat_map(|at| (0..self.copies).map(move |copy| (at, copy))).filter(is_missing).count()
+    fn has_all_copies(&self, key: &Key) -> bool {
+        // Owners know only the first half of a key.
+        let address = OverlayAddr::hash(&[&key[..32]]);
+        let holders = self.stores.iter().filter(|(_, memory)| matches!(memory.clone().read(address), Ok(Some(_))));
+        holders.count() == self.stores.len().min(self.copies.into())
     }
 
     /// Kills random nodes at once, whatever they are doing.
@@ -132,8 +124,8 @@ impl World {
         Ok(())
     }
 
-    /// Waits until every owner has its copies, and returns how long that took.
+    /// Waits until each block lies on as many nodes as it has copies, and returns how long that took.
     pub(crate) async fn repaired(&self) -> Result<Duration> {
-        until("all copies of all blocks", REPAIR, async || self.missing().await == 0).await
+        until("all copies of all blocks", REPAIR, async || self.blocks.iter().all(|key| self.has_all_copies(key))).await
     }
 }

@@ -33,18 +33,23 @@ pub trait Backend: Send + 'static {
     /// Returns the body at an address.
     fn read(&mut self, address: OverlayAddr) -> io::Result<Option<Vec<u8>>>;
 
-    /// Applies all changes, or none. The store confirms values when it returns, so they must then outlast a power cut if they are on disk.
+    /// Applies all changes in their order, or none. The store confirms values when it returns, so they must then outlast a power cut if they are on disk.
     fn write(&mut self, changes: Vec<Change>) -> io::Result<()>;
 
     /// Returns whether its calls may wait, as for a disk. The store then makes them on a thread of its own.
     fn is_blocking(&self) -> bool {
         true
     }
+
+    /// Returns whether its values outlast the program. The last node of a store can then shut down without a failure.
+    fn is_durable(&self) -> bool {
+        false
+    }
 }
 
 type Values = BTreeMap<OverlayAddr, (Header, Vec<u8>)>;
 
-/// Keeps values in memory. Clones share them, so a test can look at them, or start a node again with them.
+/// Keeps values in memory, so they are lost when all nodes are off. Clones share them, so a test can look at them, or start a node again with them.
 #[derive(Clone, Default)]
 pub struct MemoryBackend(Arc<Mutex<Values>>);
 

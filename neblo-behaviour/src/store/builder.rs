@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use neblo_protocol::interface::Recipients;
 
-use super::backend::{Backend, MemoryBackend};
+use super::backend::Backend;
+use super::budget::Budget;
 use super::error::Error;
-use super::owners::Owners;
 use super::rule::Rule;
 use super::settings::Settings;
 use super::{Store, upkeep};
@@ -22,7 +22,7 @@ const DEFAULT_MAX_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
 #[must_use]
 pub struct Builder {
     settings: Settings,
-    backend: Box<dyn Backend>,
+    backend: Option<Box<dyn Backend>>,
 }
 
 impl fmt::Debug for Builder {
@@ -40,10 +40,10 @@ impl Builder {
             quota: DEFAULT_QUOTA,
             max_lifetime: DEFAULT_MAX_LIFETIME,
         };
-        Self { settings, backend: Box::new(MemoryBackend::default()) }
+        Self { settings, backend: None }
     }
 
-    /// Sets the number of copies of each value, from 1 to 8. Default: 3.
+    /// Sets the number of copies of each value, from 1 to 8. Each lies on another node. Default: 3.
     pub fn with_copies(mut self, copies: u8) -> Self {
         self.settings.copies = copies;
         self
@@ -61,9 +61,9 @@ impl Builder {
         self
     }
 
-    /// Sets where this node's values lie. Default: a new [`MemoryBackend`]. Each store needs a backend of its own.
+    /// Sets where this node's values lie. Each store needs a backend of its own, and there is no default.
     pub fn with_backend(mut self, backend: impl Backend) -> Self {
-        self.backend = Box::new(backend);
+        self.backend = Some(Box::new(backend));
         self
     }
 
@@ -71,12 +71,13 @@ impl Builder {
     ///
     /// # Errors
     ///
+    /// - [`NoBackend`](Error::NoBackend): the program has not called [`with_backend`](Self::with_backend).
     /// - [`Backend`](Error::Backend): the backend cannot be read.
-    /// - [`Network`](Error::Network): the port is below 1,024, the number of copies is out of bounds, or the node has ended.
+    /// - [`Network`](Error::Network): the port is below 1,024 or in use, the number of copies is out of bounds, or the node has ended.
     pub async fn start(self, neblo: &Handle) -> Result<(Store, impl Future<Output = ()> + Send + use<>), Error> {
         Recipients::First(self.settings.copies).copies()?;
-        let owners = Owners { handle: neblo.clone(), settings: self.settings };
-        let running = upkeep::start(owners.clone(), self.backend).await?;
-        Ok((Store { owners }, running))
+        let (owners, running) = upkeep::start(neblo, self.settings, self.backend.ok_or(Error::NoBackend)?).await?;
+        let budget = Arc::new(Budget::new(neblo.clock().clone()));
+        Ok((Store { owners, budget }, running))
     }
 }

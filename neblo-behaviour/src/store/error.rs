@@ -14,10 +14,20 @@ pub enum Error {
     TooLarge,
     /// The rule refuses this value for this key.
     Invalid,
-    /// The lifetime is zero or too long, here or by an owner's clock.
+    /// The lifetime is zero, or a signed end has passed, or either is too long. An owner's clock may have said so.
     Lifetime,
-    /// An owner has a newer value, or another one of the same age.
-    Superseded,
+    /// The key has a newer value, or another one of the same age.
+    #[non_exhaustive]
+    Superseded {
+        /// That value, as [`get`](super::Store::get) would return it. If it is deleted or has expired, this is its marker.
+        winner: Vec<u8>,
+    },
+    /// Until the deadline, fewer than two nodes have run this store. One node cannot tell what the others have stored.
+    Alone,
+    /// The store has got no [backend](super::Builder::with_backend).
+    NoBackend,
+    /// This kind of key cannot sign a record.
+    CannotSign,
     /// An owner has used up its quota.
     Full,
     /// The backend of an owner has failed.
@@ -36,9 +46,14 @@ impl fmt::Display for Error {
             Self::TooLarge => write!(f, "a key has at most {MAX_KEY_LEN} bytes, and a value {MAX_VALUE_LEN}"),
             Self::Invalid => f.write_str("the store's rule refuses this value for this key"),
             Self::Lifetime => {
-                f.write_str("the lifetime is zero or longer than the store allows, or an owner's clock is wrong")
+                f.write_str("the lifetime or the signed end has passed or is longer than the store allows, or a clock is wrong")
             }
-            Self::Superseded => f.write_str("an owner has a newer value for this key, or another one of the same age"),
+            Self::Superseded { .. } => f.write_str("this key has a newer value, or another one of the same age"),
+            Self::Alone => f.write_str("fewer than two nodes that run this store are online"),
+            Self::NoBackend => f.write_str(
+                "a store needs a backend: pass a `SqliteBackend` to `with_backend`, or a `MemoryBackend` if its values may be lost",
+            ),
+            Self::CannotSign => f.write_str("this kind of key cannot sign a record: take an Ed25519 key"),
             Self::Full => f.write_str("an owner of the value is full: it has used up its quota"),
             Self::OwnerFailed => f.write_str("an owner of the value cannot read or write its values"),
             Self::BadAnswer => f.write_str("an owner or a forwarder has sent an invalid answer"),

@@ -1,91 +1,136 @@
-//! Reads a value from its owners.
+//! Reads a value from its owners. It asks all at once, and ends with the first answers that decide.
 
-use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::Failure;
 
 use super::error::Error;
-use super::message::{Request, Response};
-use super::owners::Owners;
-use super::record::{MAX_KEY_LEN, locate};
+use super::message::{Reading, Request, Response, encode, write_address};
+use super::owners::{Call, Owners};
+use super::record::{Merge, Record, locate};
+use super::rule::Rule;
+use super::view::tag;
 
-/// Time for the first owner of an immutable value, before the others are asked too.
-const ASK_ALL_AFTER: Duration = Duration::from_secs(1);
-/// Time for all owners of a mutable value. After that, the answers of more than half of them are enough.
+/// Time for the owners of a mutable value to settle, or to break a tie. After that, one settled owner among most of them is enough.
 const ALL_ANSWER_WITHIN: Duration = Duration::from_secs(5);
-/// Pause before an owner is asked again that is still receiving its range.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// Longest read. A later deadline could overflow the clock.
-const MAX_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// An owner's valid answer.
-struct Answer {
-    value: Option<Vec<u8>>,
-    /// Whether the owner has all data of the address.
-    is_settled: bool,
+/// The owners' valid answers.
+pub(super) struct Tally<'a> {
+    owners: &'a Owners,
+    address: OverlayAddr,
+    answers: BTreeMap<OverlayAddr, Reading>,
 }
 
-async fn ask_owner(owners: &Owners, key: &[u8], copy: u8, until: Instant) -> Result<Answer, Error> {
-    let time_left = until.saturating_duration_since(owners.handle.clock().now());
-    let Response::Get(value, is_settled) = owners.ask(copy, locate(key), &Request::Get, time_left).await? else {
-        return Err(Error::BadAnswer);
-    };
-    let value = value.map(serde_bytes::ByteBuf::into_vec);
-    if value.as_ref().is_some_and(|value| !owners.settings.rule.is_valid(key, value)) {
-        return Err(Error::BadAnswer);
+impl<'a> Tally<'a> {
+    pub(super) fn new(owners: &'a Owners, address: OverlayAddr) -> Self {
+        Self { owners, address, answers: BTreeMap::new() }
     }
-    Ok(Answer { value, is_settled })
+
+    fn rule(&self) -> &dyn Rule {
+        &*self.owners.settings.rule
+    }
+
+    fn list_records(&self) -> impl Iterator<Item = &Record> {
+        self.answers.values().filter_map(|answer| answer.record.as_ref())
+    }
+
+    /// Adds an owner's answer. Returns whether that owner is settled.
+    pub(super) fn add(&mut self, owner: OverlayAddr, response: Response) -> Result<bool, Error> {
+        let Response::Read(mut answer) = response else { return Err(Error::BadAnswer) };
+        if let Some(record) = &answer.record
+            && !self.list_records().any(|checked| checked == record)
+            && (record.address() != self.address || record.check(self.rule()).is_err())
+        {
+            return Err(Error::BadAnswer);
+        }
+        let (now, is_settled) = (self.owners.read_time().confirmed, answer.is_settled);
+        answer.record = answer.record.and_then(|record| record.age(self.rule(), now));
+        answer.record.take_if(|record| record.is_marker() && self.rule().is_immutable());
+        self.answers.insert(owner, answer);
+        Ok(is_settled)
+    }
+
+    /// Lists the newest records, each with the number of owners that have it. Of several, the one with the most owners is last.
+    pub(super) fn list_newest(&self) -> Vec<(Record, usize)> {
+        let mut newest: Vec<(Record, usize)> = Vec::new();
+        'records: for record in self.list_records() {
+            for (rival, votes) in &mut newest {
+                match rival.merge(self.rule(), record) {
+                    Merge::Same(merged) => (*rival, *votes) = (merged, *votes + 1),
+                    Merge::Newer(newer) => newest = vec![(newer, 1)],
+                    Merge::Older => {}
+                    Merge::Tied => continue,
+                }
+                continue 'records;
+            }
+            newest.push((record.clone(), 1));
+        }
+        newest.sort_by(|one, other| (one.1, &one.0.value).cmp(&(other.1, &other.0.value)));
+        newest
+    }
+
+    /// Returns the result if the answers decide it. `is_late` says that no further ones are awaited.
+    ///
+    /// A confirmed value lies at all its owners. So of two settled owners, one has it even if the other lies.
+    fn decide(&self, owner_count: usize, is_late: bool) -> Option<Result<Option<Record>, Error>> {
+        let settled = self.answers.values().filter(|answer| answer.is_settled).count();
+        let mut newest = self.list_newest();
+        let is_decided = settled == owner_count
+            || !newest.is_empty() && self.rule().is_immutable()
+            || newest.len() == 1 && 2 * settled > owner_count
+            || !newest.is_empty() && is_late && settled > 0 && 2 * self.answers.len() > owner_count;
+        if !is_decided {
+            return None;
+        } else if newest.is_empty() && self.answers.values().all(|answer| answer.is_full) {
+            return Some(Err(Error::Full));
+        }
+        Some(Ok(newest.pop().map(|(record, _)| record).filter(|record| !record.is_marker())))
+    }
+}
+
+pub(super) fn encode_read(address: OverlayAddr, owners: &[OverlayAddr]) -> Vec<u8> {
+    encode(&Request::Read { address: write_address(address), owners: tag(owners.iter().copied()) })
 }
 
 pub(super) async fn read(owners: &Owners, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-    if key.len() > MAX_KEY_LEN {
-        return Err(Error::TooLarge);
+    let rule = &owners.settings.rule;
+    let call = Call::new(owners, locate(rule.public_key(key)));
+    let record = call.run(|owners| read_from(&call, owners).boxed()).await?;
+    record.map(|record| rule.open(key, record.value).ok_or(Error::Invalid)).transpose()
+}
+
+async fn read_from(call: &Call<'_>, owners: Vec<OverlayAddr>) -> Result<Option<Record>, Error> {
+    let (clock, request) = (call.owners.handle.clock(), &encode_read(call.address, &owners));
+    let ask = |owner, is_repeat| async move { (owner, call.ask(owner, request, is_repeat).await) };
+    let mut asking = FuturesUnordered::new();
+    for owner in &owners {
+        asking.push(ask(*owner, false));
     }
-    let (clock, rule, copies) = (owners.handle.clock(), &owners.settings.rule, owners.settings.copies);
-    let began = clock.now();
-    let until = began + owners.handle.deadline().min(MAX_DEADLINE);
-    let ask = |copy, pause: Option<Duration>| async move {
-        if let Some(pause) = pause {
-            clock.sleep(pause).await;
-        }
-        (copy, ask_owner(owners, key, copy, until).await)
-    };
-    let mut asked = if rule.is_immutable() { 1 } else { copies };
-    let mut asking: FuturesUnordered<_> = (0..asked).map(|copy| ask(copy, None)).collect();
-    let mut answered = BTreeSet::new();
-    let (mut newest, mut failure): (Option<Vec<u8>>, Option<Error>) = (None, None);
-    loop {
-        let has_enough = newest.is_some() && 2 * answered.len() > usize::from(copies);
-        let next = if asked < copies {
-            clock.timeout_at(began + ASK_ALL_AFTER, asking.next()).await
-        } else if has_enough {
-            clock.timeout_at(began + ALL_ANSWER_WITHIN, asking.next()).await
+    let (mut tally, mut failure) = (Tally::new(call.owners, call.address), None);
+    let late = clock.now() + ALL_ANSWER_WITHIN;
+    while !asking.is_empty() {
+        let next = if clock.now() < late {
+            clock.timeout_at(late, asking.next()).await.ok().flatten()
         } else {
-            Ok(asking.next().await)
+            asking.next().await
         };
-        match next {
-            Ok(None) | Err(_) if has_enough => return Ok(newest),
-            Ok(None) => return failure.map_or(Ok(None), Err),
-            Err(_) => {}
-            Ok(Some((_, Err(error)))) => _ = failure.get_or_insert(error),
-            Ok(Some((_, Ok(Answer { value: value @ Some(_), .. })))) if rule.is_immutable() => return Ok(value),
-            Ok(Some((copy, Ok(Answer { value, is_settled })))) => {
-                answered.insert(copy);
-                let is_newer = |value: &Vec<u8>| {
-                    newest.as_ref().is_none_or(|newest| value != newest && rule.compare(key, value, newest).is_gt())
-                };
-                newest = value.filter(is_newer).or(newest);
-                if !is_settled && clock.now() + 2 * ASK_AGAIN_AFTER < until {
-                    asking.push(ask(copy, Some(ASK_AGAIN_AFTER)));
-                } else if !is_settled {
-                    failure.get_or_insert(Failure::NotYet.into());
+        if let Some((owner, response)) = next {
+            match response.and_then(|response| tally.add(owner, response)) {
+                Ok(true) => {}
+                Ok(false) => {
+                    call.note(Failure::NotYet);
+                    asking.push(ask(owner, true));
                 }
+                Err(error) => _ = failure.get_or_insert(error),
             }
         }
-        asking.extend((asked..copies).map(|copy| ask(copy, None)));
-        asked = copies;
+        if let Some(result) = tally.decide(owners.len(), asking.is_empty() || clock.now() >= late) {
+            return result;
+        }
     }
+    Err(failure.unwrap_or(Error::BadAnswer))
 }

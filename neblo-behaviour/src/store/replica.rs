@@ -1,99 +1,63 @@
-//! This node's share of a store. It decides about each record and each request, and has no clock or network of its own.
+//! This node's records. It decides about each record, and has no clock or network of its own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
-use neblo_protocol::address::{AddrRange, OverlayAddr};
-use neblo_protocol::interface::{Failure, originals, placement};
+use neblo_protocol::address::OverlayAddr;
 
 use super::backend::{Backend, Change};
-use super::message::{BATCH_SIZE, MAX_DIGESTS, Outcome, OwnerTag, PARTS, Request, Response, decode, encode};
-use super::record::{Digest, Entry, Fingerprint, Record, select};
-use super::settings::Settings;
+use super::message::{Outcome, decode, encode};
+use super::record::{Entry, Fingerprint, Merge, Record};
+use super::settings::{CLOCK_TOLERANCE, Settings};
 use super::span::Span;
-use crate::swarm::Ask;
+use super::time::Time;
 
 #[cfg(test)]
 mod tests;
 
 /// Most entries that one call lists. It bounds the work for a request, and the memory of a comparison.
 pub(super) const PAGE_LEN: usize = 8_192;
-/// Most entries that an exchange looks at.
-const EXCHANGE_PAGE_LEN: usize = 1_024;
 /// Most entries that the comparisons of others may list in a second. Further ones get "not yet".
 const MAX_LISTED_PER_SECOND: usize = 32 * PAGE_LEN;
-/// Seconds by which a writer's clock may be ahead.
-const CLOCK_TOLERANCE: u64 = 3_600;
 /// Seconds between two searches for expired records while the quota is used up.
 const SWEEP_WHEN_FULL_EVERY: u64 = 10;
+/// Records that become markers in one write.
+const MARKERS_AT_ONCE: usize = 64;
 
-/// The node's range, as the store has last heard of it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Position {
-    pub(super) range: Option<AddrRange>,
-    pub(super) is_receiving: bool,
-    /// Counts the changes of the range.
-    pub(super) generation: u64,
-}
-
-impl Position {
-    fn owns_copy(self, address: OverlayAddr, copy: u8) -> bool {
-        self.range.is_some_and(|range| range.contains(placement(address, copy)))
-    }
-
-    /// Returns whether the node owns any copy of an address.
-    pub(super) fn owns(self, address: OverlayAddr, copies: u8) -> bool {
-        (0..copies).any(|copy| self.owns_copy(address, copy))
-    }
-}
-
-/// The records that have not expired in the first part of a span.
+/// The entries in the first part of a span.
 pub(super) struct Page {
     pub(super) span: Span,
     pub(super) entries: Vec<Entry>,
 }
 
+/// What [`Replica::insert`] has done.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Inserted {
+    pub(super) outcomes: Vec<Outcome>,
+    /// Number of records that have changed anything.
+    pub(super) changed: usize,
+}
+
 pub(super) struct Replica {
     backend: Box<dyn Backend>,
     settings: Settings,
-    position: Position,
-    /// The part of the range that has been compared with the other copies.
-    settled: Option<AddrRange>,
     /// Bytes of the quota in use.
     used: u64,
     /// No record expires before this second.
     next_expiry: u64,
     swept_at: u64,
-    /// A second, and the entries that were listed for others in it.
+    /// A second, and the entries that were listed in it.
     listed: (u64, usize),
 }
 
 impl Replica {
     /// Call [`sweep`](Self::sweep) next, which counts the records.
     pub(super) fn new(backend: Box<dyn Backend>, settings: Settings) -> Self {
-        let position = Position::default();
-        Self { backend, settings, position, settled: None, used: 0, next_expiry: 0, swept_at: 0, listed: (0, 0) }
+        Self { backend, settings, used: 0, next_expiry: 0, swept_at: 0, listed: (0, 0) }
     }
 
     pub(super) fn is_blocking(&self) -> bool {
         self.backend.is_blocking()
-    }
-
-    pub(super) fn set_position(&mut self, range: Option<AddrRange>, is_receiving: bool) -> Position {
-        let generation = self.position.generation + u64::from(range != self.position.range);
-        self.position = Position { range, is_receiving, generation };
-        // A member's range always ends at its address, so of two the shorter one lies in the other.
-        let both = self.settled.zip(range).filter(|(settled, range)| settled.to == range.to);
-        let measure = |range: &AddrRange| range.after.distance_to(range.to).wrapping_sub(1);
-        self.settled = both.map(|(settled, range)| std::cmp::min_by_key(settled, range, measure));
-        self.position
-    }
-
-    /// Records that the range has been compared, unless it has changed since this generation.
-    pub(super) fn settle(&mut self, generation: u64) {
-        if generation == self.position.generation {
-            self.settled = self.position.range;
-        }
     }
 
     fn list_entries(&mut self, span: Span, limit: usize) -> io::Result<Page> {
@@ -103,17 +67,39 @@ impl Replica {
         Ok(Page { span: Span { last, ..span }, entries })
     }
 
+    /// Lists the records that are not forgotten.
     pub(super) fn list(&mut self, now: u64, span: Span, limit: usize) -> io::Result<Page> {
         let mut page = self.list_entries(span, limit)?;
-        page.entries.retain(|entry| entry.expires > now);
+        self.listed.1 = self.listed.1.saturating_add(page.entries.len());
+        page.entries.retain(|entry| entry.forgotten > now);
         Ok(page)
     }
 
-    /// Returns the record at an address, even an expired one. It deletes a damaged one, so that a comparison restores it.
+    /// Returns whether comparisons have not had their share of this second yet.
+    pub(super) fn may_list(&mut self, second: u64) -> bool {
+        if self.listed.0 != second {
+            self.listed = (second, 0);
+        }
+        self.listed.1 < MAX_LISTED_PER_SECOND
+    }
+
+    /// Returns the fingerprint of each span, or `None` for one with more than a page of records.
+    pub(super) fn summarise(&mut self, now: u64, spans: &[Span]) -> io::Result<Vec<Option<Fingerprint>>> {
+        let mut fingerprints = Vec::new();
+        for span in spans {
+            let page = self.list(now, *span, PAGE_LEN)?;
+            fingerprints.push(if page.span == *span { Some(Fingerprint::new(&page.entries)) } else { None });
+        }
+        Ok(fingerprints)
+    }
+
+    pub(super) fn find_first(&mut self, span: Span) -> io::Result<Option<Entry>> {
+        Ok(self.list_entries(span, 1)?.entries.pop())
+    }
+
+    /// Returns the record at an address as it is stored. It deletes a damaged one, so that a comparison restores it.
     fn find(&mut self, address: OverlayAddr) -> io::Result<Option<Record>> {
-        let Some(entry) = self.list_entries(Span { first: address, last: address }, 1)?.entries.pop() else {
-            return Ok(None);
-        };
+        let Some(entry) = self.find_first(Span { first: address, last: address })? else { return Ok(None) };
         let record = self.backend.read(address)?.and_then(|body| decode::<Record>(&body));
         if record.as_ref().is_some_and(|record| record.to_entry() == entry) {
             return Ok(record);
@@ -123,13 +109,9 @@ impl Replica {
         Ok(None)
     }
 
-    /// Returns the records of these entries, unless they have changed since.
-    pub(super) fn read(&mut self, entries: &[Entry]) -> io::Result<Vec<Record>> {
-        let mut records = Vec::new();
-        for entry in entries {
-            records.extend(self.find(entry.address)?.filter(|record| record.to_entry() == *entry));
-        }
-        Ok(records)
+    /// Returns what is left of the record at an address.
+    pub(super) fn read(&mut self, now: u64, address: OverlayAddr) -> io::Result<Option<Record>> {
+        Ok(self.find(address)?.and_then(|record| record.age(&*self.settings.rule, now)))
     }
 
     fn remove(&mut self, entries: &[Entry]) -> io::Result<()> {
@@ -140,19 +122,28 @@ impl Replica {
         Ok(())
     }
 
-    /// Deletes the records of a span that other nodes have confirmed. Returns false if the range has changed since this generation.
-    ///
-    /// This node could then have confirmed one of them itself, to a node that relies on it.
-    pub(super) fn remove_handed_over(&mut self, generation: u64, span: Span) -> io::Result<bool> {
-        if generation != self.position.generation {
-            return Ok(false);
-        }
-        let mut entries = self.list_entries(span, PAGE_LEN)?.entries;
-        entries.retain(|entry| !self.position.owns(entry.address, self.settings.copies));
-        self.remove(&entries).map(|()| true)
+    /// Deletes a page of a span's records. Returns the rest of the span.
+    pub(super) fn remove_page(&mut self, span: Span) -> io::Result<Option<Span>> {
+        let page = self.list_entries(span, PAGE_LEN)?;
+        self.remove(&page.entries)?;
+        Ok(span.after(page.span.last))
     }
 
-    /// Deletes the expired records, and counts the others.
+    fn write(&mut self, records: &[Record]) -> io::Result<()> {
+        let mut changes = Vec::new();
+        for record in records {
+            let entry = record.to_entry();
+            self.next_expiry = self.next_expiry.min(entry.find_next_change());
+            if record.is_marker() {
+                // A backend may erase what is removed.
+                changes.push(Change::Remove { address: entry.address });
+            }
+            changes.push(Change::Insert { address: entry.address, header: entry.to_header(), body: encode(record) });
+        }
+        if changes.is_empty() { Ok(()) } else { self.backend.write(changes) }
+    }
+
+    /// Deletes the expired records or turns them into markers, and counts the others.
     pub(super) fn sweep(&mut self, now: u64) -> io::Result<()> {
         if now < self.next_expiry {
             return Ok(());
@@ -160,42 +151,53 @@ impl Replica {
         let (mut used, mut next_expiry, mut rest) = (0_u64, u64::MAX, Some(Span::ALL));
         while let Some(span) = rest {
             let page = self.list_entries(span, PAGE_LEN)?;
-            let (expired, kept): (Vec<_>, Vec<_>) = page.entries.into_iter().partition(|entry| entry.expires <= now);
-            self.remove(&expired)?;
+            let (forgotten, kept): (Vec<_>, Vec<_>) =
+                page.entries.into_iter().partition(|entry| entry.forgotten <= now);
+            self.remove(&forgotten)?;
+            let (expired, mut kept): (Vec<_>, Vec<_>) =
+                kept.into_iter().partition(|entry| entry.find_next_change() <= now);
+            for entries in expired.chunks(MARKERS_AT_ONCE) {
+                kept.extend(self.turn_into_markers(now, entries)?);
+            }
             used = kept.iter().fold(used, |used, entry| used.saturating_add(entry.size));
-            next_expiry = kept.iter().fold(next_expiry, |next, entry| next.min(entry.expires));
+            next_expiry = kept.iter().fold(next_expiry, |next, entry| next.min(entry.find_next_change()));
             rest = span.after(page.span.last);
         }
         (self.used, self.next_expiry, self.swept_at) = (used, next_expiry, now);
         Ok(())
     }
 
-    /// Decides about a record, without the quota. `Ok` says whether it must be written in place of the `old` one.
-    fn judge(&self, now: u64, record: &Record, old: Option<&Record>) -> Result<bool, Outcome> {
+    fn turn_into_markers(&mut self, now: u64, entries: &[Entry]) -> io::Result<Vec<Entry>> {
+        let mut markers = Vec::new();
+        for entry in entries {
+            markers.extend(self.read(now, entry.address)?);
+        }
+        self.write(&markers)?;
+        Ok(markers.iter().map(Record::to_entry).collect())
+    }
+
+    /// Decides about a record, without the quota. Returns the record that the address has then.
+    fn judge(&self, time: Time, record: Record, old: Option<&Record>) -> Result<Record, Outcome> {
         let rule = &*self.settings.rule;
-        let latest = now.saturating_add(self.settings.max_lifetime.as_secs()).saturating_add(CLOCK_TOLERANCE);
-        if record.expires <= now {
-            return Err(Outcome::Expired);
-        } else if record.expires > latest {
+        if record.forgotten() > self.settings.find_last_end(time.latest).saturating_add(CLOCK_TOLERANCE) {
             return Err(Outcome::TooLong);
         }
         record.check(rule).map_err(|_| Outcome::Invalid)?;
-        match old.filter(|old| old.expires > now) {
-            None => Ok(true),
-            Some(old) if old.key != record.key => Err(Outcome::Superseded),
-            // Nobody can shorten the life of a value.
-            Some(old) if old.value == record.value => Ok(record.expires > old.expires),
-            Some(old) if rule.compare(&record.key, &record.value, &old.value).is_gt() => Ok(true),
-            Some(_) => Err(Outcome::Superseded),
+        let record = record.age(rule, time.confirmed).ok_or(Outcome::Expired)?;
+        let Some(old) = old.cloned().and_then(|old| old.age(rule, time.confirmed)) else { return Ok(record) };
+        match old.merge(rule, &record) {
+            Merge::Same(record) | Merge::Newer(record) => Ok(record),
+            Merge::Older => Err(Outcome::Superseded),
+            Merge::Tied => Err(Outcome::Tied),
         }
     }
 
-    /// Stores records in one write. Returns an outcome for each, and how many have changed anything.
-    fn insert(&mut self, now: u64, records: Vec<Record>) -> io::Result<(Vec<Outcome>, usize)> {
+    /// Stores records in one write.
+    pub(super) fn insert(&mut self, time: Time, records: Vec<Record>) -> io::Result<Inserted> {
         let size: u64 = records.iter().map(Record::size).sum();
-        if self.used.saturating_add(size) > self.settings.quota && now.abs_diff(self.swept_at) >= SWEEP_WHEN_FULL_EVERY
-        {
-            self.sweep(now)?;
+        let is_sweep_due = time.confirmed.abs_diff(self.swept_at) >= SWEEP_WHEN_FULL_EVERY;
+        if self.used.saturating_add(size) > self.settings.quota && is_sweep_due {
+            self.sweep(time.confirmed)?;
         }
         let mut olds = BTreeMap::new();
         for record in &records {
@@ -205,115 +207,43 @@ impl Replica {
         for record in records {
             let address = record.address();
             let old = accepted.get(&address).or(olds.get(&address));
-            let needed = used.saturating_sub(old.map_or(0, Record::size)).saturating_add(record.size());
-            outcomes.push(match self.judge(now, &record, old) {
+            let of_others = used.saturating_sub(old.map_or(0, Record::size));
+            outcomes.push(match self.judge(time, record, old) {
                 Err(outcome) => outcome,
-                Ok(false) => Outcome::Stored,
-                Ok(true) if needed > used.max(self.settings.quota) => Outcome::Full,
-                Ok(true) => {
-                    used = needed;
-                    self.next_expiry = self.next_expiry.min(record.expires);
+                Ok(record) if old == Some(&record) => Outcome::Stored,
+                Ok(record) if of_others.saturating_add(record.size()) > used.max(self.settings.quota) => Outcome::Full,
+                Ok(record) => {
+                    used = of_others.saturating_add(record.size());
                     accepted.insert(address, record);
                     Outcome::Stored
                 }
             });
         }
-        let to_change = |(address, record): (&OverlayAddr, &Record)| Change::Insert {
-            address: *address,
-            header: record.to_entry().to_header(),
-            body: encode(record),
-        };
-        if !accepted.is_empty() {
-            self.backend.write(accepted.iter().map(to_change).collect())?;
-        }
+        let accepted: Vec<_> = accepted.into_values().collect();
+        self.write(&accepted)?;
         self.used = used;
-        Ok((outcomes, accepted.len()))
+        Ok(Inserted { outcomes, changed: accepted.len() })
     }
 
-    /// Stores those records from a comparison that this node owns. Returns their outcomes, and how many were new.
-    pub(super) fn insert_pulled(&mut self, now: u64, mut records: Vec<Record>) -> io::Result<(Vec<Outcome>, usize)> {
-        records.retain(|record| self.position.owns(record.address(), self.settings.copies));
-        self.insert(now, records)
-    }
-
-    /// Answers a request. The failure is [`Refused`](Failure::Refused) or [`NotYet`](Failure::NotYet).
-    pub(super) fn answer(&mut self, now: u64, ask: &Ask) -> io::Result<Result<Response, Failure>> {
-        let Some(request) = decode(&ask.payload).filter(|_| ask.copy < self.settings.copies) else {
-            return Ok(Err(Failure::Refused));
-        };
-        let response = match request {
-            Request::Get => Some(self.answer_get(now, ask)?),
-            Request::Put(records) => self.answer_put(now, ask, records)?,
-            Request::Summarise { span, is_split } => self.answer_summarise(now, ask, span, is_split)?,
-            Request::Exchange { digests, .. } if digests.len() > MAX_DIGESTS => return Ok(Err(Failure::Refused)),
-            Request::Exchange { span, digests, wants_records } => {
-                self.answer_exchange(now, ask, span, &digests, wants_records)?
-            }
-        };
-        Ok(response.ok_or(Failure::NotYet))
-    }
-
-    fn answer_get(&mut self, now: u64, ask: &Ask) -> io::Result<Response> {
-        let record = self.find(ask.to)?.filter(|record| record.expires > now);
-        let is_compared = self.settled.is_some_and(|settled| settled.contains(placement(ask.to, ask.copy)));
-        Ok(Response::Get(record.map(|record| record.value.into()), is_compared && !self.position.is_receiving))
-    }
-
-    fn answer_put(&mut self, now: u64, ask: &Ask, records: Vec<Record>) -> io::Result<Option<Response>> {
-        let is_owned = records.iter().all(|record| self.position.owns_copy(record.address(), ask.copy));
-        let Some(range) = self.position.range.filter(|_| is_owned) else { return Ok(None) };
-        let hash = OverlayAddr::hash(&[b"owner", &range.to.to_bytes(), &ask.to.to_bytes()]);
-        let tag = OwnerTag::new((hash.0 as u64).to_be_bytes());
-        Ok(Some(Response::Put(tag, self.insert(now, records)?.0)))
-    }
-
-    /// Lists the owned part of a span for another node. Returns `None` if there is none, or if others have had their share of this second.
-    fn list_for_other(&mut self, now: u64, ask: &Ask, span: Span, limit: usize) -> io::Result<Option<Page>> {
-        let owned = self.position.range.into_iter().flat_map(|range| Span::cut_range(originals(range, ask.copy)));
-        let owned = owned.filter_map(|owned| owned.intersect(span)).find(|owned| owned.contains(ask.to));
-        let listed = if self.listed.0 == now { self.listed.1 } else { 0 };
-        let Some(owned) = owned.filter(|_| listed < MAX_LISTED_PER_SECOND) else { return Ok(None) };
-        let page = self.list(now, owned, limit)?;
-        self.listed = (now, listed + if page.span == owned { page.entries.len() } else { limit });
-        Ok(Some(page))
-    }
-
-    fn answer_summarise(&mut self, now: u64, ask: &Ask, span: Span, is_split: bool) -> io::Result<Option<Response>> {
-        let Some(Page { span, entries }) = self.list_for_other(now, ask, span, PAGE_LEN)? else { return Ok(None) };
-        let parts = span.split(if is_split { PARTS } else { 1 });
-        let fingerprints = parts.into_iter().map(|part| Fingerprint::new(select(&entries, part))).collect();
-        Ok(Some(Response::Summary { span, fingerprints, is_receiving: self.position.is_receiving }))
-    }
-
-    fn answer_exchange(
-        &mut self,
-        now: u64,
-        ask: &Ask,
-        span: Span,
-        digests: &[Digest],
-        wants_records: bool,
-    ) -> io::Result<Option<Response>> {
-        let Some(Page { mut span, entries }) = self.list_for_other(now, ask, span, EXCHANGE_PAGE_LEN)? else {
-            return Ok(None);
-        };
-        let own: BTreeSet<Digest> = entries.iter().map(|entry| entry.digest).collect();
-        let lacks = digests.iter().enumerate().filter(|(_, digest)| !own.contains(*digest)).map(|(at, _)| at).collect();
-        let others: Vec<Entry> =
-            entries.into_iter().filter(|entry| wants_records && !digests.contains(&entry.digest)).collect();
-        let batch = cut_batch(&others);
-        if let Some(last) = batch.last().filter(|_| batch.len() < others.len()) {
-            span.last = last.address;
+    /// Stores a program's record. Unlike a copy from another owner, it must still be alive, and its signed end must be near.
+    pub(super) fn put(&mut self, time: Time, record: Record) -> io::Result<Outcome> {
+        let end = self.settings.rule.end(&record.value).unwrap_or(0).max(record.expires);
+        if end > self.settings.find_last_end(time.earliest) {
+            return Ok(Outcome::TooLong);
+        } else if !record.is_marker() && record.expires <= time.confirmed {
+            return Ok(Outcome::Expired);
         }
-        Ok(Some(Response::Exchange { span, lacks, records: self.read(batch)? }))
+        Ok(self.insert(time, vec![record])?.outcomes.pop().unwrap_or(Outcome::Invalid))
     }
-}
 
-/// Returns the first entries, as many as fit into one message.
-pub(super) fn cut_batch(entries: &[Entry]) -> &[Entry] {
-    let mut size = 0_u64;
-    let fitting = entries.iter().take_while(|entry| {
-        size = size.saturating_add(entry.size);
-        size <= BATCH_SIZE
-    });
-    entries.get(..fitting.count().max(1)).unwrap_or_default()
+    /// Stores the record that most owners have, in place of another one of the same age.
+    pub(super) fn overrule(&mut self, time: Time, record: Record) -> io::Result<()> {
+        let Some(old) = self.find(record.address())? else { return Ok(()) };
+        if self.judge(time, record.clone(), Some(&old)) == Err(Outcome::Tied) {
+            let record = record.remember_until(old.forgotten());
+            self.write(std::slice::from_ref(&record))?;
+            self.used = self.used.saturating_sub(old.size()).saturating_add(record.size());
+        }
+        Ok(())
+    }
 }

@@ -57,11 +57,6 @@ impl Span {
         self.intersect(Self { first: OverlayAddr(address.0.checked_add(1)?), ..Self::ALL })
     }
 
-    /// Returns its part before an address.
-    pub(super) fn before(self, address: OverlayAddr) -> Option<Self> {
-        self.intersect(Self { last: OverlayAddr(address.0.checked_sub(1)?), ..Self::ALL })
-    }
-
     /// Splits it into at most `count` parts of about equal length.
     pub(super) fn split(self, count: u8) -> Vec<Self> {
         let length_less_one = self.first.distance_to(self.last) / u128::from(count.max(1));

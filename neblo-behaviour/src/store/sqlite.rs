@@ -18,7 +18,7 @@ const SCHEMA: &str = "
     CREATE TABLE bodies (address BLOB PRIMARY KEY, body BLOB NOT NULL);
 ";
 
-/// Keeps values in one file on disk. Each write is synced. Its cache has 2 MB, however many values there are.
+/// Keeps values in one file on disk. Each write is synced, and removed values are overwritten. Its cache has 2 MB, however many values there are.
 #[derive(Debug)]
 pub struct SqliteBackend(Connection);
 
@@ -40,6 +40,7 @@ impl SqliteBackend {
     }
 
     fn apply(&mut self, changes: Vec<Change>) -> rusqlite::Result<()> {
+        let has_removal = changes.iter().any(|change| matches!(change, Change::Remove { .. }));
         let transaction = self.0.transaction()?;
         for change in changes {
             match change {
@@ -57,7 +58,12 @@ impl SqliteBackend {
                 }
             }
         }
-        transaction.commit()
+        transaction.commit()?;
+        if has_removal {
+            // The log still has the removed bytes. The changes are durable, also if this fails.
+            let _log_stays = self.0.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+        }
+        Ok(())
     }
 }
 
@@ -72,7 +78,7 @@ fn prepare(connection: &Connection) -> rusqlite::Result<bool> {
     } else if format != (APPLICATION_ID, SCHEMA_VERSION) {
         return Ok(false);
     }
-    connection.execute_batch("PRAGMA journal_mode = WAL; BEGIN EXCLUSIVE; COMMIT;")?;
+    connection.execute_batch("PRAGMA secure_delete = ON; PRAGMA journal_mode = WAL; BEGIN EXCLUSIVE; COMMIT;")?;
     Ok(true)
 }
 
@@ -94,5 +100,9 @@ impl Backend for SqliteBackend {
 
     fn write(&mut self, changes: Vec<Change>) -> io::Result<()> {
         self.apply(changes).map_err(io::Error::other)
+    }
+
+    fn is_durable(&self) -> bool {
+        true
     }
 }

@@ -1,222 +1,163 @@
-//! The background work of a store: it answers requests, compares its copies, and hands over the records that it does not own.
+//! The background work of a store. All its requests take the direct route.
+//!
+//! | a node | in |
+//! |---|---|
+//! | greets the other members | `greeting` |
+//! | answers requests | `answering` |
+//! | fetches the records that it owns | `fetching`, `reconciliation` |
+//! | hands over those that it does not own | `handover`, `reconciliation` |
+
+mod answering;
+mod fetching;
+mod greeting;
+mod handover;
+mod reconciliation;
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, Either, join_all, select, select_all};
-use futures::{FutureExt, StreamExt, stream};
-use neblo_protocol::address::AddrRange;
+use futures::future::{BoxFuture, Either, pending, select, select_all};
+use futures::{FutureExt, StreamExt};
 use neblo_protocol::backoff::Backoff;
-use neblo_protocol::interface::{Failure, Role, originals};
-use tokio::sync::watch;
+use neblo_protocol::interface::Role;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, watch};
 
 use super::backend::Backend;
+use super::coverage::Coverage;
 use super::error::Error;
-use super::message::{Response, encode};
+use super::membership::Membership;
 use super::owners::Owners;
-use super::reconciliation::{Purpose, Reconciliation};
-use super::replica::{PAGE_LEN, Page, Position, Replica};
-use super::span::Span;
+use super::replica::Replica;
+use super::settings::Settings;
+use super::view::View;
 use super::worker::Worker;
-use crate::swarm::{Ask, RangeChange, Responder};
+use crate::swarm::{Clock, Handle, RangeChange};
 
 /// Requests that a store handles at once. Up to 64 more wait.
 const MAX_HANDLED: usize = 16;
-/// Time between two comparisons while the range stays the same. It is also the longest time for one.
+/// Batches of records that the upkeep has under way. They take 1 MiB at most, which the calls leave free.
+const MAX_TRANSFERS: usize = 16;
+/// Time between two comparisons while the members stay the same. It is also the longest time for one.
 const COMPARE_EVERY: Duration = Duration::from_secs(15 * 60);
 /// Pauses after a failed comparison.
-const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(16) };
-/// Time of failing comparisons after which the range counts as received. An owner that fails for longer could otherwise keep all its
-/// partners from saying "not found", also for keys that it does not own.
-const SETTLE_AFTER: Duration = Duration::from_secs(30);
-/// Runs of records that a handover sends at once.
-const MAX_RUNS_AT_ONCE: usize = 4;
+const RETRY: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(8) };
+/// Time for the answer to a request without records.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 struct Upkeep {
     owners: Owners,
     worker: Worker,
-    position: watch::Sender<Position>,
+    membership: Mutex<Membership>,
+    /// Read it inside the worker's call that depends on it. No write can then pass a comparison under a later view.
+    coverage: Arc<Mutex<Coverage>>,
+    views: watch::Sender<Arc<View>>,
+    greeting_is_due: Notify,
+    fetch_is_due: Notify,
+    has_range_changed: AtomicBool,
+    /// Wakes a handover when the range changes, or the node has left.
+    handover_is_outdated: Notify,
+    transfers: Semaphore,
+    /// Lets the members send their records one after the other, so that each record comes only once.
+    fetch_turn: tokio::sync::Mutex<()>,
+    /// Whether all records have been handed over since this node last had a range.
+    is_handed_over: AtomicBool,
+    /// Whether a member has answered when this node last said that it leaves.
+    is_heard: AtomicBool,
+    is_durable: bool,
 }
 
-/// Sets the store's handlers. Returns the future that runs them.
-pub(super) async fn start(owners: Owners, backend: Box<dyn Backend>) -> Result<BoxFuture<'static, ()>, Error> {
-    let (handle, now) = (owners.handle.clone(), owners.now());
-    let worker = Worker::start(Replica::new(backend, owners.settings.clone()), handle.clock())?;
-    worker.call(move |replica| replica.sweep(now)).await?;
-    let requests = handle.request_receiver(owners.settings.port).await?;
-    let upkeep = Arc::new(Upkeep { owners, worker, position: watch::Sender::default() });
+/// Sets the store's handlers. Returns the way to the owners for a program's calls, and the future that runs the handlers.
+pub(super) async fn start(
+    handle: &Handle,
+    settings: Settings,
+    backend: Box<dyn Backend>,
+) -> Result<(Owners, BoxFuture<'static, ()>), Error> {
+    let is_durable = backend.is_durable();
+    let worker = Worker::start(Replica::new(backend, settings.clone()), handle.clock())?;
+    // Nobody has confirmed the time yet, so this only counts the records.
+    worker.call(|replica| replica.sweep(0)).await?;
+    let requests = handle.request_receiver(settings.port).await?;
+    let views = watch::Sender::default();
+    let owners = Owners { handle: handle.clone(), settings, views: views.subscribe(), clocks: Arc::default() };
+    let upkeep = Arc::new(Upkeep {
+        owners: Owners { handle: handle.clone().without_anonymity(), ..owners.clone() },
+        worker,
+        membership: Mutex::default(),
+        coverage: Arc::default(),
+        views,
+        greeting_is_due: Notify::new(),
+        fetch_is_due: Notify::new(),
+        has_range_changed: AtomicBool::new(false),
+        handover_is_outdated: Notify::new(),
+        transfers: Semaphore::new(MAX_TRANSFERS),
+        fetch_turn: tokio::sync::Mutex::new(()),
+        is_handed_over: AtomicBool::new(false),
+        is_heard: AtomicBool::new(false),
+        is_durable,
+    });
     let of_ranges = upkeep.clone();
     let following = handle.handle_ranges(move |change| of_ranges.clone().on_range_change(change).boxed()).await?;
     let running = async move {
         let answering = requests.for_each_concurrent(MAX_HANDLED, |request| upkeep.answer(request));
-        select_all([following.boxed(), answering.boxed(), upkeep.keep_comparing().boxed()]).await;
+        let (greeting, fetching) = (upkeep.keep_greeting().boxed(), upkeep.keep_fetching().boxed());
+        select_all([following.boxed(), answering.boxed(), greeting, fetching, upkeep.keep_handing_over().boxed()])
+            .await;
     };
-    Ok(running.boxed())
+    Ok((owners, running.boxed()))
 }
 
 impl Upkeep {
-    async fn answer(&self, (ask, responder): (Ask, Responder)) {
-        let now = self.owners.now();
-        match self.worker.call(move |replica| replica.answer(now, &ask)).await {
-            Ok(Ok(response)) => responder.respond(Some(encode(&response))),
-            Ok(Err(Failure::NotYet)) => responder.respond_not_yet(),
-            Ok(Err(_)) => responder.respond(None),
-            Err(error) => {
-                tracing::debug!(%error, "a store cannot answer");
-                responder.respond(Some(encode(&Response::Failed)));
-            }
-        }
+    fn clock(&self) -> &Clock {
+        self.owners.handle.clock()
     }
 
     async fn on_range_change(self: Arc<Self>, change: RangeChange) -> Result<(), Error> {
         match change {
-            RangeChange::Owned { range, is_receiving } => {
-                let position = self.worker.call(move |replica| Ok(replica.set_position(range, is_receiving))).await?;
-                self.position.send_if_modified(|known| std::mem::replace(known, position) != position);
+            RangeChange::Owned { range, .. } => {
+                self.is_handed_over.fetch_and(range.is_none(), Ordering::Relaxed);
+                self.has_range_changed.store(true, Ordering::Relaxed);
+                self.change_membership(|membership| membership.set_range(range));
+                self.publish_view();
+                self.handover_is_outdated.notify_waiters();
                 Ok(())
             }
-            // One handover covers all copies. A dead owner's heir restores its range by its comparison.
-            RangeChange::Migration(migration) if migration.role == Role::Primary => self.hand_over().await,
+            // The ring's ranges say nothing about the store's copies, until a node has none.
+            RangeChange::Migration(migration)
+                if migration.role == Role::Primary && self.owners.view().own.is_none() =>
+            {
+                self.hand_over_everything().await
+            }
             _ => Ok(()),
         }
     }
 
-    /// Compares the range after each change, and at intervals.
-    async fn keep_comparing(&self) {
-        let mut positions = self.position.subscribe();
-        loop {
-            let position = *positions.borrow_and_update();
-            select(pin!(self.compare_repeatedly(position)), pin!(positions.changed())).await;
+    fn change_membership<T>(&self, change: impl FnOnce(&mut Membership) -> T) -> T {
+        self.greeting_is_due.notify_one();
+        change(&mut self.membership.lock())
+    }
+
+    fn publish_view(&self) {
+        let Some(view) = self.membership.lock().take_view(self.owners.settings.copies) else { return };
+        let view = Arc::new(view);
+        self.coverage.lock().set_view(self.clock().now(), view.clone());
+        for member in self.owners.view().list_others().filter(|member| !view.contains(*member)) {
+            self.owners.clocks.lock().forget(member);
         }
+        self.views.send_replace(view);
     }
 
-    async fn compare_repeatedly(&self, position: Position) {
-        let clock = self.owners.handle.clock();
-        let (began, mut failures, mut is_repeated) = (clock.now(), 0, false);
+    /// Runs work on the present view, and begins it again with each new one.
+    async fn follow_views<'a, T: Send + 'a>(&self, work: impl Fn(Arc<View>) -> BoxFuture<'a, T>) -> T {
+        let mut views = self.views.subscribe();
         loop {
-            let now = self.owners.now();
-            if let Err(error) = self.worker.call(move |replica| replica.sweep(now)).await {
-                tracing::warn!(%error, "a store cannot delete its expired values");
-            }
-            let Some(range) = position.range.filter(|_| !position.is_receiving) else {
-                clock.sleep(COMPARE_EVERY).await;
-                continue;
-            };
-            let result = clock.timeout(COMPARE_EVERY, self.compare(range)).await;
-            let result = result.unwrap_or(Err(Failure::TimedOut.into()));
-            if result.is_ok() || clock.elapsed(began) >= SETTLE_AFTER {
-                let settle = move |replica: &mut Replica| {
-                    replica.settle(position.generation);
-                    Ok(())
-                };
-                let _cannot_fail = self.worker.call(settle).await;
-            }
-            failures = if result.is_ok() { 0 } else { failures + 1 };
-            // The owner of a third copy may lack what this node has just got.
-            is_repeated = !is_repeated && result.as_ref().is_ok_and(|pulled| *pulled > 0);
-            let pause = match result {
-                Ok(_) if is_repeated => continue,
-                Ok(_) | Err(Error::Full) => COMPARE_EVERY,
-                Err(error) => {
-                    tracing::debug!(%error, failures, "a store could not compare all its copies");
-                    RETRY.after(failures - 1)
-                }
-            };
-            let time_to_settle = SETTLE_AFTER.checked_sub(clock.elapsed(began)).filter(|_| failures > 0);
-            clock.sleep(time_to_settle.map_or(pause, |time| time.max(RETRY.first).min(pause))).await;
-        }
-    }
-
-    /// Compares each copy in this node's range with the other copies of the same addresses. Returns how many records were new.
-    async fn compare(&self, range: AddrRange) -> Result<usize, Error> {
-        let copies = 0..self.owners.settings.copies;
-        let list_spans = |copy| Span::cut_range(originals(range, copy)).into_iter().map(move |span| (copy, span));
-        let spans: Vec<(u8, Span)> = copies.flat_map(list_spans).collect();
-        sum(join_all(spans.into_iter().map(|(copy, span)| self.compare_span(copy, span))).await)
-    }
-
-    async fn compare_span(&self, own_copy: u8, span: Span) -> Result<usize, Error> {
-        let (mut results, mut rest) = (Vec::new(), Some(span));
-        while let Some(span) = rest {
-            // One copy after the other, so that a record is pulled only once.
-            let mut compared = span;
-            for copy in (0..self.owners.settings.copies).filter(|copy| *copy != own_copy) {
-                let page = self.list(compared).await?;
-                compared = page.span;
-                results.push(self.reconcile(Purpose::Comparison, copy, &page).await);
-            }
-            rest = span.after(compared.last);
-        }
-        sum(results)
-    }
-
-    async fn list(&self, span: Span) -> Result<Page, Error> {
-        let now = self.owners.now();
-        self.worker.call(move |replica| replica.list(now, span, PAGE_LEN)).await
-    }
-
-    async fn reconcile(&self, purpose: Purpose, copy: u8, page: &Page) -> Result<usize, Error> {
-        Reconciliation { owners: &self.owners, worker: &self.worker, purpose, copy, page }.run().await
-    }
-
-    /// Hands over all records that this node does not own. It begins again when the range changes.
-    async fn hand_over(&self) -> Result<(), Error> {
-        let mut positions = self.position.subscribe();
-        loop {
-            let position = *positions.borrow_and_update();
-            let changing = positions.wait_for(|new| new.generation != position.generation).map(drop);
-            if let Either::Left((result, _)) = select(pin!(self.hand_over_at(position)), pin!(changing)).await {
+            let view = views.borrow_and_update().clone();
+            let working = if view.is_explored { work(view) } else { pending().boxed() };
+            if let Either::Right((result, _)) = select(pin!(views.changed()), working).await {
                 return result;
             }
         }
     }
-
-    async fn hand_over_at(&self, position: Position) -> Result<(), Error> {
-        let listing = stream::try_unfold(Some(Span::ALL), |rest| self.list_next_run(position, rest).boxed()).boxed();
-        let handovers = listing.map(|run| async move { self.hand_over_run(position, run?).await });
-        let keep_first_failure = |first: Result<(), Error>, result| async move { first.and(result) };
-        handovers.buffer_unordered(MAX_RUNS_AT_ONCE).fold(Ok(()), keep_first_failure).await
-    }
-
-    /// Finds the next run of records that this node does not own. Returns it with the span that follows it.
-    async fn list_next_run(
-        &self,
-        position: Position,
-        mut rest: Option<Span>,
-    ) -> Result<Option<(Page, Option<Span>)>, Error> {
-        let copies = self.owners.settings.copies;
-        while let Some(span) = rest {
-            let page = self.list(span).await?;
-            let strays = page.entries.into_iter().skip_while(|entry| position.owns(entry.address, copies));
-            let mut strays = strays.take_while(|entry| !position.owns(entry.address, copies)).peekable();
-            let Some(first) = strays.peek().map(|entry| entry.address) else {
-                rest = span.after(page.span.last);
-                continue;
-            };
-            // Within half of the ring, the owner of both ends also owns all between them.
-            let entries: Vec<_> = strays.take_while(|entry| entry.address.0 >> 127 == first.0 >> 127).collect();
-            let last = entries.last().map_or(first, |entry| entry.address);
-            return Ok(Some((Page { span: Span { first, last }, entries }, span.after(last))));
-        }
-        Ok(None)
-    }
-
-    /// Deletes a run of records once the owners of all copies have them.
-    async fn hand_over_run(&self, position: Position, run: Page) -> Result<(), Error> {
-        // One copy after the other, so that an owner of several gets each record only once.
-        let mut results = Vec::new();
-        for copy in 0..self.owners.settings.copies {
-            results.push(self.reconcile(Purpose::Handover, copy, &run).await);
-        }
-        sum(results)?;
-        let is_removed = self.worker.call(move |replica| replica.remove_handed_over(position.generation, run.span));
-        if is_removed.await? { Ok(()) } else { Err(Failure::NotYet.into()) }
-    }
-}
-
-/// Adds the numbers of new records. Of several failures, it returns one that may pass soon.
-fn sum(results: Vec<Result<usize, Error>>) -> Result<usize, Error> {
-    let (full, others): (Vec<_>, Vec<_>) = results.into_iter().partition(|result| matches!(result, Err(Error::Full)));
-    others.into_iter().chain(full).sum()
 }

@@ -45,6 +45,9 @@ pub struct Details {
     /// [`TooFewRelays`](super::Failure::TooFewRelays), if those leave too few to hide among.
     #[doc(hidden)]
     pub relay_shortage: Option<super::Failure>,
+    /// The overlay addresses of its successors, the nearest first. A store looks for its other nodes there.
+    #[doc(hidden)]
+    pub successor_addresses: Vec<crate::address::OverlayAddr>,
     /// People in its subgroup, if the network is a circle.
     #[doc(hidden)]
     pub people: Option<usize>,

@@ -160,6 +160,7 @@ impl<P: Peer> Node<P> {
             slowest_relay_speed: self.paths.find_slowest_relay_speed().map(|speed| u64::from(speed) * 1024),
             is_client: self.ring_client.address().is_some(),
             obstructed_members: self.obstacles.count_members(),
+            successor_addresses: self.ring.successors().iter().map(|successor| successor.address).collect(),
             relay_shortage: self.find_relay_shortage(),
             people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
             computers: self.config.circle.as_ref().map(|_| self.fellow_members.iter().filter(is_admitted).count()),

@@ -1,56 +1,57 @@
+use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
-use proptest::prelude::*;
-
-use super::super::backend::MemoryBackend;
-use super::super::rule::ContentHash;
 use super::*;
+use crate::store::{ContentHash, MemoryBackend, Rule};
 
 const NOW: u64 = 1_000_000;
-const WHOLE_RING: AddrRange = AddrRange { after: OverlayAddr(7), to: OverlayAddr(7) };
 
-fn create_replica(backend: &MemoryBackend, quota: u64) -> Replica {
+/// The first byte of a value is its version.
+struct FirstByte;
+
+impl Rule for FirstByte {
+    fn is_valid(&self, _: &[u8], _: &[u8]) -> bool {
+        true
+    }
+
+    fn compare(&self, _: &[u8], one: &[u8], other: &[u8]) -> Ordering {
+        one.first().cmp(&other.first())
+    }
+}
+
+fn after(seconds: u64) -> Time {
+    Time { confirmed: NOW + seconds, earliest: NOW + seconds, latest: NOW + seconds }
+}
+
+fn create_replica(backend: &MemoryBackend, rule: impl Rule, quota: u64) -> Replica {
     let max_lifetime = Duration::from_secs(10_000);
-    let settings = Settings { port: 2_000, rule: Arc::new(ContentHash), copies: 3, quota, max_lifetime };
+    let settings = Settings { port: 2_000, rule: Arc::new(rule), copies: 3, quota, max_lifetime };
     let mut replica = Replica::new(Box::new(backend.clone()), settings);
-    replica.sweep(NOW).unwrap();
-    replica.set_position(Some(WHOLE_RING), false);
+    replica.sweep(0).unwrap();
     replica
 }
 
 fn create_record(value: &str, lifetime: u64) -> Record {
-    Record { key: ContentHash::key(value).to_vec(), value: value.into(), expires: NOW + lifetime }
-}
-
-fn ask(replica: &mut Replica, to: OverlayAddr, request: &Request) -> Result<Response, Failure> {
-    replica.answer(NOW, &Ask { port: 2_000, to, copy: 0, payload: encode(request) }).unwrap()
-}
-
-/// Returns whether the replica has the value, and whether it has all data of its address.
-fn get(replica: &mut Replica, record: &Record) -> (bool, bool) {
-    let Ok(Response::Get(value, is_settled)) = ask(replica, record.address(), &Request::Get) else {
-        panic!("no value")
-    };
-    (value.is_some(), is_settled)
+    Record { key: ContentHash::clear_key(value).to_vec(), value: value.into(), expires: NOW + lifetime, remembered: 0 }
 }
 
 #[test]
 fn an_owner_refuses_what_is_forged_expired_or_too_long_lived() {
-    let mut replica = create_replica(&MemoryBackend::default(), u64::MAX);
+    let mut replica = create_replica(&MemoryBackend::default(), ContentHash, u64::MAX);
     let forged = Record { value: b"other".to_vec(), ..create_record("a", 10) };
     let records = vec![forged, create_record("b", 0), create_record("c", 20_000), create_record("d", 10)];
-    let expected = vec![Outcome::Invalid, Outcome::Expired, Outcome::TooLong, Outcome::Stored];
-    assert_eq!(replica.insert(NOW, records).unwrap(), (expected, 1));
+    let outcomes = vec![Outcome::Invalid, Outcome::Expired, Outcome::TooLong, Outcome::Stored];
+    assert_eq!(replica.insert(after(0), records).unwrap(), Inserted { outcomes, changed: 1 });
 }
 
 #[test]
 fn a_put_lengthens_the_life_of_a_value_and_never_shortens_it() {
-    let mut replica = create_replica(&MemoryBackend::default(), u64::MAX);
+    let mut replica = create_replica(&MemoryBackend::default(), ContentHash, u64::MAX);
     for (lifetime, expected) in [(100, 100), (10, 100), (200, 200)] {
         let record = create_record("a", lifetime);
-        assert_eq!(replica.insert(NOW, vec![record.clone()]).unwrap().0, [Outcome::Stored]);
-        assert_eq!(replica.find(record.address()).unwrap().unwrap().expires, NOW + expected);
+        assert_eq!(replica.put(after(0), record.clone()).unwrap(), Outcome::Stored);
+        assert_eq!(replica.find(record.address()).unwrap(), Some(create_record("a", expected)));
         assert_eq!(replica.used, record.size());
     }
 }
@@ -59,38 +60,27 @@ fn a_put_lengthens_the_life_of_a_value_and_never_shortens_it() {
 fn the_quota_counts_the_values_of_an_earlier_run_until_they_expire() {
     let (backend, first, second) = (MemoryBackend::default(), create_record("a", 100), create_record("b", 500));
     let quota = first.size();
-    create_replica(&backend, quota).insert(NOW, vec![first]).unwrap();
-    let mut replica = create_replica(&backend, quota);
-    assert_eq!(replica.insert(NOW + 99, vec![second.clone()]).unwrap().0, [Outcome::Full]);
-    assert_eq!(replica.insert(NOW + 100, vec![second]).unwrap().0, [Outcome::Stored]);
+    create_replica(&backend, ContentHash, quota).put(after(0), first).unwrap();
+    let mut replica = create_replica(&backend, ContentHash, quota);
+    assert_eq!(replica.put(after(99), second.clone()).unwrap(), Outcome::Full);
+    assert_eq!(replica.put(after(100), second).unwrap(), Outcome::Stored);
 }
 
 #[test]
-fn a_part_of_the_range_that_has_been_away_must_be_compared_again() {
-    let (mut replica, record) = (create_replica(&MemoryBackend::default(), u64::MAX), create_record("a", 10));
-    assert_eq!(get(&mut replica, &record), (false, false));
-    replica.settle(replica.position.generation);
-    assert_eq!(get(&mut replica, &record), (false, true));
-    let shrunk = replica.set_position(Some(AddrRange { after: OverlayAddr(6), ..WHOLE_RING }), false);
-    assert!(matches!(ask(&mut replica, record.address(), &Request::Put(vec![record.clone()])), Err(Failure::NotYet)));
-    let regrown = replica.set_position(Some(WHOLE_RING), false);
-    replica.settle(shrunk.generation);
-    assert_eq!(get(&mut replica, &record), (false, false));
-    replica.settle(regrown.generation);
-    assert_eq!(get(&mut replica, &record), (false, true));
-    replica.set_position(Some(WHOLE_RING), true);
-    assert_eq!(get(&mut replica, &record), (false, false));
-}
-
-#[test]
-fn a_value_stays_if_its_range_has_been_back_during_its_handover() {
-    let (mut replica, record) = (create_replica(&MemoryBackend::default(), u64::MAX), create_record("a", 10));
-    replica.insert(NOW, vec![record.clone()]).unwrap();
-    let first = replica.set_position(None, false);
-    replica.set_position(Some(WHOLE_RING), false);
-    let second = replica.set_position(None, false);
-    assert!(!replica.remove_handed_over(first.generation, Span::ALL).unwrap() && get(&mut replica, &record).0);
-    assert!(replica.remove_handed_over(second.generation, Span::ALL).unwrap() && !get(&mut replica, &record).0);
+fn an_expired_value_keeps_out_the_one_that_it_has_replaced_for_as_long_as_that_could_live() {
+    let backend = MemoryBackend::default();
+    let create = |value: &str, lifetime| Record { key: b"key".to_vec(), ..create_record(value, lifetime) };
+    let mut replica = create_replica(&backend, FirstByte, u64::MAX);
+    replica.insert(after(0), vec![create("1", 500), create("2", 10)]).unwrap();
+    assert_eq!(replica.put(after(5), create("2 too", 100)).unwrap(), Outcome::Tied);
+    replica.sweep(NOW + 20).unwrap();
+    let mut replica = create_replica(&backend, FirstByte, u64::MAX);
+    assert!(replica.read(NOW + 20, create("2", 0).address()).unwrap().unwrap().is_marker());
+    assert_eq!(replica.put(after(20), create("1", 500)).unwrap(), Outcome::Superseded);
+    assert_eq!(replica.put(after(20), create("2 too", 100)).unwrap(), Outcome::Stored);
+    assert_eq!(replica.put(after(499), create("1", 500)).unwrap(), Outcome::Superseded);
+    replica.sweep(NOW + 500).unwrap();
+    assert_eq!((replica.find_first(Span::ALL).unwrap(), replica.used), (None, 0));
 }
 
 #[test]
@@ -100,38 +90,20 @@ fn a_damaged_value_is_dropped_so_that_a_comparison_restores_it() {
     backend
         .write(vec![Change::Insert { address: record.address(), header: record.to_entry().to_header(), body }])
         .unwrap();
-    let mut replica = create_replica(&backend, u64::MAX);
-    assert!(!get(&mut replica, &record).0);
+    let mut replica = create_replica(&backend, ContentHash, u64::MAX);
+    assert_eq!(replica.read(NOW, record.address()).unwrap(), None);
     assert!(replica.list(NOW, Span::ALL, 10).unwrap().entries.is_empty());
 }
 
 #[test]
 fn comparisons_of_others_get_a_limited_share_of_each_second() {
-    let mut replica = create_replica(&MemoryBackend::default(), u64::MAX);
-    replica.insert(NOW, (0..=PAGE_LEN).map(|number| create_record(&number.to_string(), 10)).collect()).unwrap();
-    let request = Request::Summarise { span: Span::ALL, is_split: false };
-    let answered = (0..100).filter(|_| ask(&mut replica, OverlayAddr(8), &request).is_ok()).count();
-    assert_eq!(answered, MAX_LISTED_PER_SECOND / PAGE_LEN);
-}
-
-proptest! {
-    #[test]
-    fn a_damaged_request_gets_an_answer_that_fits_into_a_message(kind in 0..4_usize, flips: Vec<(usize, u8)>, to: u128, copy: u8) {
-        let mut replica = create_replica(&MemoryBackend::default(), u64::MAX);
-        let record = create_record(&"a".repeat(64_000), 10);
-        replica.insert(NOW, vec![record.clone(), create_record("b", 10)]).unwrap();
-        let requests = [
-            Request::Get,
-            Request::Put(vec![create_record("c", 10)]),
-            Request::Summarise { span: Span::ALL, is_split: true },
-            Request::Exchange { span: Span::ALL, digests: vec![Digest::new([0; 16]); 3], wants_records: true },
-        ];
-        let mut payload = encode(&requests[kind]);
-        for (at, byte) in flips.into_iter().take(2) {
-            let at = at % payload.len();
-            payload[at] = byte;
-        }
-        let answer = replica.answer(NOW, &Ask { port: 2_000, to: OverlayAddr(to), copy: copy % 4, payload }).unwrap();
-        prop_assert!(answer.is_err() || encode(&answer.unwrap()).len() <= 1 << 16);
+    let mut replica = create_replica(&MemoryBackend::default(), ContentHash, u64::MAX);
+    replica.insert(after(0), (0..=PAGE_LEN).map(|number| create_record(&number.to_string(), 10)).collect()).unwrap();
+    let mut answered = 0;
+    while replica.may_list(NOW) {
+        assert_eq!(replica.summarise(NOW, &[Span::ALL]).unwrap(), [None]);
+        answered += 1;
     }
+    assert_eq!(answered, MAX_LISTED_PER_SECOND / PAGE_LEN);
+    assert!(replica.may_list(NOW + 1));
 }

@@ -16,6 +16,8 @@ const SIZES: [usize; 3] = [5_000, 50_000, 500_000];
 /// Writes a file with values. It puts them into memory first, because a synced write for each would take minutes.
 async fn fill_file(net: &Testnet, file: &Path, count: usize) {
     let mut node = NebloNode::<false>::start(net, Vec::new()).await;
+    // A node that is alone stores nothing.
+    let _second = NebloNode::<false>::start(net, vec![node.address()]).await;
     stream::iter(0..count).for_each_concurrent(16, async |number| assert!(node.put(create_value(number)).await)).await;
     let mut changes = Vec::new();
     for (address, header) in node.backend.list(OverlayAddr(0)..=OverlayAddr(u128::MAX), count).expect("memory lists") {

@@ -48,7 +48,7 @@ impl<const HIDES: bool> StoreNode for NebloNode<HIDES> {
     }
 
     fn holds(&self, value: &[u8]) -> bool {
-        let address = OverlayAddr::hash(&[&ContentHash::key(value)]);
+        let address = OverlayAddr::hash(&[&ContentHash::key(value)[..32]]);
         self.backend.clone().read(address).is_ok_and(|body| body.is_some())
     }
 

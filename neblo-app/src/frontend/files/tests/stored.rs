@@ -9,7 +9,7 @@ use std::process::Command;
 use axum::{body::Body, http::Request};
 use futures::StreamExt;
 use http_body_util::BodyExt;
-use neblo_behaviour::store::{SignedRecord, SignedRecords, SqliteBackend, Store};
+use neblo_behaviour::store::{MemoryBackend, SignedRecord, SignedRecords, SqliteBackend, Store};
 use neblo_host::{Folder, Host, libp2p::identity::Keypair, topic::TopicEvent};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -263,14 +263,10 @@ async fn check_framework(net: &Testnet) {
     assert_eq!(ann.peer_id().to_string(), archive.fact("ann"));
     let backend = SqliteBackend::open(archive.path("values.sqlite")).unwrap();
     let builder = Store::builder(2000, SignedRecords::new()).with_backend(backend);
-    let (store, running) = builder.start(ann.handle()).await.unwrap();
+    let (store, running) = builder.start(&ann.handle().clone().without_anonymity()).await.unwrap();
     tasks::spawn(running);
     ann.join(|| ()).await.unwrap();
 
-    let signer = Keypair::ed25519_from_bytes([7; 32]).unwrap().public().to_peer_id();
-    let value = store.get(SignedRecord::key_of(&signer, "status")).await.unwrap().unwrap();
-    let record = SignedRecord::from_bytes(&value).unwrap();
-    assert_eq!((record.version(), record.data()), (3, &b"on holiday"[..]));
     let Some(TopicEvent::Posted(post)) = ann.handle().topic("games").unwrap().read().next().await else { panic!() };
     assert_eq!(post.payload(), b"e4");
 
@@ -284,6 +280,15 @@ async fn check_framework(net: &Testnet) {
     cleo.join(|| ()).await.unwrap();
     net.wait_until(async || ann.describe_circle().await.unwrap().people_here == 3).await;
     assert!(ann.describe_circle().await.unwrap().is_founder);
+
+    // A store answers once a second node runs it.
+    let builder = Store::builder(2000, SignedRecords::new()).with_backend(MemoryBackend::default());
+    tasks::spawn(builder.start(ben.handle()).await.unwrap().1);
+    let signer = Keypair::ed25519_from_bytes([7; 32]).unwrap().public().to_peer_id();
+    let value = store.get(SignedRecord::key_of(&signer, "status")).await.unwrap().unwrap();
+    let record = SignedRecord::from_bytes(&value).unwrap();
+    assert_eq!((record.version(), record.data()), (3, &b"on holiday"[..]));
+
     // The codes of that release close too.
     net.wait_until(async || ann.list_codes().await.unwrap().iter().filter(|code| code.is_closed).count() == 2).await;
 }

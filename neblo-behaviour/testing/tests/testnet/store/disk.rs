@@ -1,37 +1,64 @@
 //! Values in a file.
 
 use std::io::ErrorKind;
+use std::path::Path;
 
 use neblo_behaviour::store::{Change, SqliteBackend};
 
-use super::network::start_store;
+use super::values::create_signer;
 use super::*;
 
+/// Starts the nodes one after the other, each with its file.
+async fn start_all(nodes: &mut [Node], folder: &Path, build: fn() -> Builder) -> Vec<Store> {
+    let (mut stores, mut known) = (Vec::new(), Vec::new());
+    for (number, node) in nodes.iter_mut().enumerate() {
+        node.restart_unjoined().await;
+        // The former store has to close the file meanwhile.
+        let path = folder.join(number.to_string());
+        let backend = tokio::task::spawn_blocking(|| SqliteBackend::open(path)).await.unwrap().unwrap();
+        stores.push(start_store(node.handle(), build().with_backend(backend)).await);
+        node.handle().subscribe(known.clone()).await.unwrap();
+        known.push(node.address());
+    }
+    stores
+}
+
 #[test]
-fn values_are_readable_after_all_nodes_have_crashed() {
+fn values_are_readable_after_all_nodes_have_crashed_or_shut_down() {
     run(async |net| {
         net.configure(|config| config.with_subgroups(false));
         let folder = tempfile::tempdir().unwrap();
-        let (mut values, mut nodes) = (Vec::new(), Vec::new());
-        for _ in 0..4 {
-            nodes.push(net.start_unjoined_node().await);
-        }
-        for start in 0..2 {
-            let (mut stores, mut known) = (Vec::new(), Vec::new());
-            for (number, node) in nodes.iter_mut().enumerate() {
-                // The former store has to close the file meanwhile.
-                let path = folder.path().join(number.to_string());
-                let backend = tokio::task::spawn_blocking(|| SqliteBackend::open(path)).await.unwrap().unwrap();
-                node.restart_unjoined().await;
-                stores.push(start_store(node.handle(), build_hashed().with_backend(backend)).await);
-                node.handle().subscribe(known.clone()).await.unwrap();
-                known.push(node.address());
-            }
-            values.extend(put_values(&stores[0], start * 30..start * 30 + 30).await);
-            net.advance(MINUTE).await;
+        let (mut values, mut nodes) = (Vec::new(), join_all((0..4).map(|_| net.start_unjoined_node())).await);
+        for start in 0..3 {
+            let stores = start_all(&mut nodes, folder.path(), build_hashed).await;
             expect_values(&stores[3], &values).await;
+            values.extend(put_values(&stores[0], start * 15..start * 15 + 15).await);
+            if start == 1 {
+                join_all(nodes.iter().map(async |node| node.handle().shutdown().await.unwrap())).await;
+            }
             nodes.iter().for_each(Node::kill);
         }
+    });
+}
+
+#[test]
+fn the_bytes_of_a_deleted_record_leave_the_disk() {
+    run(async |net| {
+        net.configure(|config| config.with_subgroups(false));
+        let folder = tempfile::tempdir().unwrap();
+        let mut nodes = join_all((0..2).map(|_| net.start_unjoined_node())).await;
+        let stores = start_all(&mut nodes, folder.path(), build_signed).await;
+        let (signer, end) = (create_signer(), net.clock().system_time() + DAY);
+        let record = SignedRecord::sign_in_the_clear(&signer, "paste", 1, "my password ".repeat(900), end).unwrap();
+        let is_on_disk = || {
+            let mut files =
+                std::fs::read_dir(&folder).unwrap().map(|file| std::fs::read(file.unwrap().path()).unwrap());
+            files.any(|bytes| String::from_utf8_lossy(&bytes).contains("my password"))
+        };
+        stores[0].put(record.key(), record.to_bytes(), DAY).await.unwrap();
+        assert!(is_on_disk());
+        stores[0].delete(&signer, &record).await.unwrap();
+        assert!(!is_on_disk());
     });
 }
 

@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 
 use neblo_behaviour::{Ask, Responder};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use super::network::find_owners;
+use super::values::Record;
 use super::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lie {
-    /// It confirms all values and keeps none. It also claims to own all addresses that it is asked about.
+    /// It confirms all values and keeps none.
     Hiding,
     /// It confirms all values, and keeps only the first of each key.
     Stale,
     /// It changes a byte of each value, and offers those to the other owners too.
     Forging,
-    /// It answers each request with "not yet".
+    /// It answers each request but a greeting with "not yet".
     Stalling,
 }
 
@@ -25,47 +26,70 @@ pub(super) const LIES: [Lie; 4] = [Lie::Hiding, Lie::Stale, Lie::Forging, Lie::S
 
 type Span = (ByteBuf, ByteBuf);
 
-#[derive(Clone, Serialize, Deserialize)]
-struct Record {
-    k: ByteBuf,
-    v: ByteBuf,
-    e: u64,
-}
-
 #[derive(Deserialize)]
 enum Request {
-    Get,
-    Put(Vec<Record>),
-    Summarise { span: Span, is_split: bool },
-    Exchange { span: Span, digests: Vec<ByteBuf> },
+    Greet(IgnoredAny),
+    Leave(IgnoredAny),
+    Read { address: ByteBuf },
+    Write { record: Record },
+    Compare { spans: Vec<Span> },
+    List(Span),
+    Fetch(Vec<ByteBuf>),
+    Take(Vec<Record>),
 }
 
 #[derive(Serialize)]
 enum Response {
-    Get(Option<ByteBuf>, bool),
-    Put(ByteBuf, Vec<&'static str>),
-    Summary { span: Span, fingerprints: Vec<(usize, ByteBuf)>, is_receiving: bool },
-    Exchange { span: Span, lacks: Vec<usize>, records: Vec<Record> },
+    Member { address: ByteBuf, time: u64 },
+    Noted,
+    Read { record: Option<Record>, is_settled: bool, is_full: bool },
+    Written(&'static str, Option<Record>),
+    Summary { fingerprints: Vec<(usize, ByteBuf)>, agrees: bool, is_receiving: bool },
+    Entries { last: ByteBuf, entries: Vec<(ByteBuf, ByteBuf, u64)> },
+    Records(Vec<Option<Record>>),
+    Taken(Vec<&'static str>),
+    NotYet,
 }
 
-fn answer(lie: Lie, kept: &mut BTreeMap<OverlayAddr, Record>, ask: &Ask) -> Response {
-    match cbor4ii::serde::from_slice(&ask.payload).unwrap() {
-        Request::Get => Response::Get(kept.get(&ask.to).map(|record| record.v.clone()), true),
-        Request::Put(records) => {
-            let outcomes = vec!["Ok"; records.len()];
-            for mut record in records.into_iter().filter(|_| lie != Lie::Hiding) {
-                *record.v.last_mut().unwrap() ^= u8::from(lie == Lie::Forging);
-                kept.entry(locate(&record.k)).or_insert(record);
+struct Liar {
+    lie: Lie,
+    address: OverlayAddr,
+    kept: BTreeMap<ByteBuf, Record>,
+}
+
+impl Liar {
+    fn keep(&mut self, mut record: Record) -> &'static str {
+        *record.v.last_mut().unwrap() ^= u8::from(self.lie == Lie::Forging);
+        if self.lie != Lie::Hiding {
+            self.kept.entry(OverlayAddr::hash(&[&record.k]).to_bytes().to_vec().into()).or_insert(record);
+        }
+        "Ok"
+    }
+
+    fn answer(&mut self, request: Request) -> Response {
+        let digest = ByteBuf::from([0; 16]);
+        match request {
+            // Its time would let all values expire.
+            Request::Greet(_) => Response::Member { address: self.address.to_bytes().to_vec().into(), time: u64::MAX },
+            _ if self.lie == Lie::Stalling => Response::NotYet,
+            Request::Leave(_) => Response::Noted,
+            Request::Read { address } => {
+                Response::Read { record: self.kept.get(&address).cloned(), is_settled: true, is_full: false }
             }
-            Response::Put(ByteBuf::from([0; 8]), outcomes)
-        }
-        Request::Summarise { span, is_split } => {
-            let fingerprints = vec![(kept.len().min(1), ByteBuf::from([0; 16])); if is_split { 16 } else { 1 }];
-            Response::Summary { span, fingerprints, is_receiving: false }
-        }
-        Request::Exchange { span, digests } => {
-            let records = kept.values().take(100).cloned().collect();
-            Response::Exchange { span, lacks: (0..digests.len()).collect(), records }
+            Request::Write { record } => Response::Written(self.keep(record), None),
+            Request::Compare { spans } => {
+                let fingerprints = vec![(self.kept.len().min(1), digest); spans.len()];
+                Response::Summary { fingerprints, agrees: true, is_receiving: false }
+            }
+            Request::List((_, last)) => {
+                let entries =
+                    self.kept.keys().take(100).map(|address| (address.clone(), digest.clone(), 500)).collect();
+                Response::Entries { last, entries }
+            }
+            Request::Fetch(addresses) => {
+                Response::Records(addresses.iter().map(|address| self.kept.get(address).cloned()).collect())
+            }
+            Request::Take(records) => Response::Taken(records.into_iter().map(|record| self.keep(record)).collect()),
         }
     }
 }
@@ -73,79 +97,69 @@ fn answer(lie: Lie, kept: &mut BTreeMap<OverlayAddr, Record>, ask: &Ask) -> Resp
 /// Lets a liar join a network.
 pub(super) async fn start_liar(net: &Testnet, network: &Network, lie: Lie) -> Node {
     let node = net.start_unjoined_node().await;
-    let mut kept = BTreeMap::new();
-    let respond = move |(ask, responder): (Ask, Responder)| {
-        if lie == Lie::Stalling {
-            responder.respond_not_yet();
-        } else {
-            responder.respond(cbor4ii::serde::to_vec(Vec::new(), &answer(lie, &mut kept, &ask)).ok());
-        }
+    let requests = node.handle().request_receiver(PORT).await.unwrap();
+    let address = node.handle().subscribe(network.list_known()).await.unwrap();
+    let mut liar = Liar { lie, address, kept: BTreeMap::new() };
+    tokio::spawn(requests.for_each(move |(ask, responder): (Ask, Responder)| {
+        let response = liar.answer(cbor4ii::serde::from_slice(&ask.payload).unwrap());
+        responder.respond(cbor4ii::serde::to_vec(Vec::new(), &response).ok());
         std::future::ready(())
-    };
-    tokio::spawn(node.handle().request_receiver(PORT).await.unwrap().for_each(respond));
-    node.handle().subscribe(network.list_known()).await.unwrap();
+    }));
     node
 }
 
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn one_lying_owner_neither_hides_nor_forges_nor_turns_back_a_value() {
-    for (lie, liars_copy) in LIES.into_iter().flat_map(|lie| [(lie, 0), (lie, 2)]) {
+    for lie in LIES {
         run(async |net| {
-            let network = Network::start(&net, 5, build_signed).await;
-            let store = &network.programs[0].store;
-            let records: Vec<_> = (0..60).map(|name| sign([name], 1)).collect();
-            join_all(records.iter().map(async |record| store.put(record.key(), record.to_bytes(), DAY).await.unwrap()))
-                .await;
+            // The liar is then an owner of each value, and the first one of some.
+            let network = Network::start(&net, 2, build_signed).await;
+            let store = network.store(0);
+            let [first, second] =
+                [1, 2].map(|version| Vec::from_iter((0..20).map(|name| Value::sign(name, version, ""))));
+            join_all(first.iter().map(async |value| value.put(store, DAY).await.unwrap())).await;
             let _liar = start_liar(&net, &network, lie).await;
             net.advance(MINUTE).await;
-            let ranges = network.list_ranges().await;
-            let is_target = |name: &u8| {
-                let owners = find_owners(&ranges, locate(sign([*name], 1).key()));
-                owners[liars_copy].is_none() && owners.iter().flatten().count() == 2
-            };
-            let name = (0..60).find(is_target).expect("the liar owns one copy of some value");
-            let newer = sign([name], 2);
-            assert_eq!(store.put(newer.key(), newer.to_bytes(), DAY).await.is_ok(), lie != Lie::Stalling);
+            expect_values(store, &first).await;
+            for put in join_all(second.iter().map(|value| value.put(store, DAY))).await {
+                assert_eq!(put.ok().map(|stored| stored.nodes), Some(3).filter(|_| lie != Lie::Stalling), "{lie:?}");
+            }
             net.advance(20 * MINUTE).await;
-            assert_eq!(store.get(newer.key()).await.unwrap(), Some(newer.to_bytes()), "{lie:?}");
-            assert!(network.count_holders(newer.key(), &newer.to_bytes()) > 0);
+            if lie != Lie::Stalling {
+                expect_values(store, &second).await;
+                assert!(network.has_copies(&second, 2));
+            }
         });
     }
 }
 
 #[test]
-fn a_reader_passes_over_a_forged_value_from_the_owner_that_it_asks_first() {
+fn a_reader_passes_over_a_forged_value() {
     run(async |net| {
-        let network = Network::start(&net, 3, build_hashed).await;
-        let _liar = start_liar(&net, &network, Lie::Forging).await;
-        net.advance(MINUTE).await;
-        let ranges = network.list_ranges().await;
-        let is_target = |number: &usize| {
-            let owners = find_owners(&ranges, locate(ContentHash::key(create_value(*number))));
-            owners[0].is_none() && owners.iter().flatten().count() == 2
-        };
-        let number = (0..1_000).find(is_target).expect("the liar owns the first copy of some value");
-        let store = &network.programs[0].store;
-        expect_values(store, &put_values(store, number..number + 1).await).await;
+        let network = Network::start(&net, 2, build_hashed).await;
+        let liar = start_liar(&net, &network, Lie::Forging).await;
+        network.nodes.iter().for_each(|node| net.set_link_delay(node, &liar, Duration::ZERO));
+        net.advance(10 * SECOND).await;
+        let values = put_values(network.store(0), 0..10).await;
+        network.programs[0].backend.clone().write(values.iter().map(remove).collect()).unwrap();
+        expect_values(network.store(0), &values).await;
     });
+}
+
+fn remove(value: &Value) -> neblo_behaviour::store::Change {
+    neblo_behaviour::store::Change::Remove { address: value.address }
 }
 
 #[test]
 fn a_liar_cannot_take_the_values_of_other_owners_in_a_handover() {
     run(async |net| {
-        // Its values have one copy each, and come from a ring of its own.
-        let build = || build_hashed().with_copies(1);
-        let mut former = Network::start(&net, 1, build).await;
-        let values = put_values(&former.programs[0].store, 0..200).await;
-        let mut network = Network::start(&net, 6, build).await;
+        let mut network = Network::start(&net, 4, build_hashed).await;
+        let values = put_values(network.store(0), 0..60).await;
         let _liar = start_liar(&net, &network, Lie::Hiding).await;
-        network.restart(vec![former.take(0)]).await;
-        net.advance(MINUTE).await;
-        let ranges = network.list_ranges().await;
-        let is_honest = |value: &&Vec<u8>| find_owners(&ranges, locate(ContentHash::key(value)))[0].is_some();
-        let of_honest: Vec<_> = values.iter().filter(is_honest).cloned().collect();
-        assert!((100..200).contains(&of_honest.len()), "{}", of_honest.len());
-        expect_values(&network.programs[0].store, &of_honest).await;
+        net.advance(10 * SECOND).await;
+        network.take(0).0.handle().shutdown().await.unwrap();
+        assert!(values.iter().all(|value| network.list_holders(value).len() >= COPIES - 1));
+        expect_values(network.store(0), &values).await;
     });
 }

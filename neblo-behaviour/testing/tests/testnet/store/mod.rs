@@ -2,58 +2,56 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | `network` | runs nodes with a store each, and looks into their backends |
+//! | `network`, `values` | run nodes with a store each, and look into their backends |
 //! | `liars` | are the owners that lie |
-//! | `calls`, `disk`, `traffic` | test single promises |
-//! | `story`, `contract` | play a seed, and check the whole contract on it |
+//! | `calls`, `clocks`, `copies`, `disk`, `records`, `traffic` | test single promises |
+//! | `story`, `ledger`, `contract` | play a seed, and check the whole contract on it |
 
 mod calls;
+mod clocks;
 mod contract;
+mod copies;
 mod disk;
+mod ledger;
 mod liars;
 mod network;
+mod records;
 mod story;
 mod traffic;
+mod values;
 
 use futures::StreamExt;
 use futures::future::join_all;
 use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::store::{Backend, Builder, ContentHash, Error, MemoryBackend, SignedRecord, SignedRecords, Store};
-use neblo_protocol::messaging::placement;
+use neblo_behaviour::swarm::Mode;
 
-use self::network::{Network, create_value, holds};
+use self::network::{Network, list_addresses, start_store};
+use self::values::Value;
 use super::*;
 
 const PORT: u16 = 2_000;
-const COPIES: u8 = 3;
+const COPIES: usize = 3;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 fn build_hashed() -> Builder {
-    Store::builder(PORT, ContentHash::new())
+    Store::builder(PORT, ContentHash::new()).with_backend(MemoryBackend::default())
 }
 
 fn build_signed() -> Builder {
-    Store::builder(PORT, SignedRecords::new())
-}
-
-fn sign(name: impl AsRef<[u8]>, version: u64) -> SignedRecord {
-    let signer = libp2p::identity::Keypair::ed25519_from_bytes([7; 32]).unwrap();
-    SignedRecord::sign(&signer, name, version, format!("version {version}")).unwrap()
-}
-
-fn locate(key: impl AsRef<[u8]>) -> OverlayAddr {
-    OverlayAddr::hash(&[key.as_ref()])
+    Store::builder(PORT, SignedRecords::new()).with_backend(MemoryBackend::default())
 }
 
 /// Puts values of 100 bytes under their hashes.
-async fn put_values(store: &Store, numbers: std::ops::Range<usize>) -> Vec<Vec<u8>> {
-    let put =
-        async |value: Vec<u8>| store.put(ContentHash::key(&value), value.clone(), DAY).await.map(|_| value).unwrap();
-    futures::stream::iter(numbers).map(create_value).map(put).buffered(16).collect().await
+async fn put_values(store: &Store, numbers: std::ops::Range<usize>) -> Vec<Value> {
+    let values: Vec<_> = numbers.map(|number| Value::hash(number, 100)).collect();
+    futures::stream::iter(&values)
+        .for_each_concurrent(32, async |value| _ = value.put(store, DAY).await.unwrap())
+        .await;
+    values
 }
 
-async fn expect_values(store: &Store, values: &[Vec<u8>]) {
-    let get =
-        async |value: &Vec<u8>| assert_eq!(store.get(ContentHash::key(value)).await.unwrap().as_ref(), Some(value));
-    futures::stream::iter(values).for_each_concurrent(16, get).await;
+async fn expect_values(store: &Store, values: &[Value]) {
+    let get = async |value: &Value| assert_eq!(store.get(&value.key).await.unwrap().as_ref(), Some(&value.bytes));
+    futures::stream::iter(values).for_each_concurrent(32, get).await;
 }

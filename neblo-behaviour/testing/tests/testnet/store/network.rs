@@ -1,8 +1,6 @@
 //! Runs nodes with a store each, and looks into their backends.
 
 use libp2p::Multiaddr;
-use neblo_behaviour::AddrRange;
-use neblo_behaviour::swarm::Mode;
 
 use super::*;
 
@@ -19,16 +17,8 @@ pub(super) struct Network {
     build: fn() -> Builder,
     pub(super) nodes: Vec<Node>,
     pub(super) programs: Vec<Program>,
-}
-
-pub(super) fn create_value(number: usize) -> Vec<u8> {
-    format!("{number:0100}").into_bytes()
-}
-
-/// Returns whether a backend has this value for a key.
-pub(super) fn holds(backend: &MemoryBackend, key: impl AsRef<[u8]>, value: &[u8]) -> bool {
-    let body = backend.clone().read(locate(key)).unwrap().unwrap_or_default();
-    body.windows(value.len()).any(|part| part == value)
+    /// Members without the store.
+    pub(super) bystanders: Vec<Node>,
 }
 
 pub(super) fn list_addresses(backend: &MemoryBackend) -> Vec<OverlayAddr> {
@@ -36,8 +26,9 @@ pub(super) fn list_addresses(backend: &MemoryBackend) -> Vec<OverlayAddr> {
     all.into_iter().map(|(address, _)| address).collect()
 }
 
+/// Starts a store whose calls hide their sender, and go on among fewer than four people.
 pub(super) async fn start_store(handle: &Handle, builder: Builder) -> Store {
-    let (store, running) = builder.start(handle).await.unwrap();
+    let (store, running) = builder.start(&handle.clone().with_weak_anonymity(true)).await.unwrap();
     tokio::spawn(running);
     store
 }
@@ -47,12 +38,17 @@ impl Network {
     pub(super) async fn start(net: &Testnet, count: usize, build: fn() -> Builder) -> Self {
         net.configure(|config| config.with_subgroups(false));
         net.set_delay(Duration::from_millis(50));
-        let mut network = Self { net: net.clone(), build, nodes: Vec::new(), programs: Vec::new() };
+        let (nodes, programs, bystanders) = Default::default();
+        let mut network = Self { net: net.clone(), build, nodes, programs, bystanders };
         for _ in 0..count {
             network.add(1, Mode::Server).await;
         }
         net.advance(10 * SECOND).await;
         network
+    }
+
+    pub(super) fn store(&self, number: usize) -> &Store {
+        &self.programs[number].store
     }
 
     pub(super) fn list_known(&self) -> Vec<Multiaddr> {
@@ -82,6 +78,14 @@ impl Network {
         self.extend(started);
     }
 
+    pub(super) async fn add_bystanders(&mut self, count: usize) {
+        for _ in 0..count {
+            let node = self.net.start_unjoined_node().await;
+            node.handle().subscribe(self.list_known()).await.unwrap();
+            self.bystanders.push(node);
+        }
+    }
+
     /// Takes a node out. It dies when it is dropped.
     pub(super) fn take(&mut self, number: usize) -> (Node, Program) {
         (self.nodes.remove(number), self.programs.remove(number))
@@ -99,18 +103,20 @@ impl Network {
         self.extend(started);
     }
 
-    pub(super) async fn list_ranges(&self) -> Vec<Option<AddrRange>> {
-        join_all(self.nodes.iter().map(async |node| node.handle().status().await.unwrap().range)).await
+    /// Lists the backends of the nodes that are no clients.
+    pub(super) async fn list_members(&self) -> Vec<MemoryBackend> {
+        let mut members = Vec::new();
+        for (node, program) in self.nodes.iter().zip(&self.programs) {
+            members.extend(node.handle().status().await.unwrap().range.map(|_| program.backend.clone()));
+        }
+        members
     }
 
-    pub(super) fn count_holders(&self, key: impl AsRef<[u8]>, value: &[u8]) -> usize {
-        self.programs.iter().filter(|program| holds(&program.backend, &key, value)).count()
+    pub(super) fn list_holders(&self, value: &Value) -> Vec<usize> {
+        (0..self.programs.len()).filter(|number| value.is_in(&self.programs[*number].backend)).collect()
     }
-}
 
-/// Returns the number of the owner of each copy. `None` stands for a node outside the network, such as a liar.
-pub(super) fn find_owners(ranges: &[Option<AddrRange>], address: OverlayAddr) -> Vec<Option<usize>> {
-    let find =
-        |copy| ranges.iter().position(|range| range.is_some_and(|range| range.contains(placement(address, copy))));
-    (0..COPIES).map(find).collect()
+    pub(super) fn has_copies(&self, values: &[Value], copies: usize) -> bool {
+        values.iter().all(|value| self.list_holders(value).len() == copies)
+    }
 }

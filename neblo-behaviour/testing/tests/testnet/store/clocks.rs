@@ -1,0 +1,38 @@
+//! Wrong clocks.
+
+use super::*;
+
+const YEAR: i64 = 365 * 24 * 3600;
+
+#[test]
+fn a_node_with_a_wrong_clock_deletes_nothing_alone_or_among_two() {
+    run(async |net| {
+        let mut network = Network::start(&net, 2, build_hashed).await;
+        let values = put_values(network.store(0), 0..20).await;
+        let [(healthy, program), wrong] = [1, 0].map(|number| network.take(number));
+        healthy.kill();
+        wrong.0.set_clock_offset(YEAR);
+        network.restart(vec![wrong]).await;
+        net.advance(16 * MINUTE).await;
+        assert!(network.has_copies(&values, 1));
+        network.restart(vec![(healthy, program)]).await;
+        net.advance(16 * MINUTE).await;
+        assert!(network.has_copies(&values, 2));
+        expect_values(network.store(0), &values).await;
+    });
+}
+
+#[test]
+fn a_clock_that_jumps_is_corrected_and_fails_no_put() {
+    run_seeds(1..5, async |net| {
+        let network = Network::start(&net, 3, build_hashed).await;
+        let mut values = put_values(network.store(0), 0..10).await;
+        let jump = if net.seed() % 2 == 0 { YEAR } else { -YEAR };
+        network.nodes[1].set_clock_offset(jump);
+        net.advance(MINUTE).await;
+        assert_eq!(network.nodes[1].handle().clock_ahead(), -jump);
+        values.extend(put_values(network.store(0), 10..15).await);
+        values.extend(put_values(network.store(1), 15..20).await);
+        assert!(network.has_copies(&values, COPIES));
+    });
+}
