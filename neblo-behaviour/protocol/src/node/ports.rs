@@ -10,7 +10,7 @@ use crate::address::OverlayAddr;
 use crate::context::{Ctx, Peer};
 use crate::interface::{Answer, Event, FIRST_USER_PORT, Failure, HandlerKind, Passing, PreviousHop, Recipients, Token};
 use crate::messaging::{Message, Messaging, MessagingMessage, OutgoingRequest, Request, Route, Router};
-use crate::ring::{Fingers, Hop, Ring};
+use crate::ring::{Fingers, Hop, Level, Ring};
 
 /// Time-out for requests to the registry.
 const REGISTRY_WITHIN: Duration = Duration::from_secs(4);
@@ -27,7 +27,7 @@ pub(super) enum ReplyTo<P> {
     /// The question to a known peer for the owner of this node's new address.
     OwnerQuery { number: u64, via: P, secret: [u8; 32] },
     /// The search for a finger of this level.
-    Finger { level: u8, secret: [u8; 32] },
+    Finger { level: Level, secret: [u8; 32] },
     /// The subgroup part, which knows the request by this token.
     Subgroups(u64),
     /// Nobody.
@@ -44,12 +44,14 @@ pub(super) struct Handlers {
 
 impl<P: Peer> Node<P> {
     /// Sets or removes a handler. Applications cannot use NEBLO's own ports.
-    pub(super) fn set_handler(&mut self, port: u16, kind: HandlerKind, on: bool) {
+    pub(super) fn set_handler(&mut self, step: &mut Step<'_, P>, port: u16, kind: HandlerKind, on: bool) {
         if check_port(port).is_err() {
             return;
         }
         if on {
             self.handlers.ports.insert((port, kind));
+            self.fingers.add_fine_levels(&self.ring);
+            self.wake_flights(step);
         } else {
             self.handlers.ports.remove(&(port, kind));
         }
@@ -119,7 +121,11 @@ impl<P: Peer> Node<P> {
         reply_to: ReplyTo<P>,
     ) {
         let (port, wait) = (PORT_REGISTRY, REGISTRY_WITHIN);
-        self.send_request(step, OutgoingRequest { recipients, port, to, payload, wait, via: None }, reply_to);
+        self.send_request(
+            step,
+            OutgoingRequest { recipients, port, to, payload, wait, via: None, hiding: None },
+            reply_to,
+        );
     }
 
     /// Sends a request. The response goes to `reply_to`.
@@ -138,7 +144,10 @@ impl<P: Peer> Node<P> {
             None | Some(ReplyTo::Nobody) => {}
             Some(ReplyTo::Application(token)) => {
                 let answer = match result {
-                    Ok(response) => Answer::Response(response),
+                    Ok(response) => {
+                        self.ring.on_data_flow();
+                        Answer::Response(response)
+                    }
                     Err(failure) => Answer::Failed(failure),
                 };
                 Self::answer(step, token, answer);

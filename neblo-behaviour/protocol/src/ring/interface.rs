@@ -19,7 +19,7 @@ pub enum RingTimer {
     RemoveNewcomer(u64),
     /// Repeat unanswered offers and `Migrated`.
     RepeatOffers,
-    /// Restore the missing data of the incoming range with this epoch. The old owner has not sent it in time.
+    /// Restore the missing data of the incoming range with this epoch, unless that data still flows.
     RestoreData(u64),
     /// Inherit the pending range, if no member has appeared in it.
     InheritPending(u64),
@@ -56,7 +56,7 @@ pub enum RingEvent<P> {
     Left,
     /// This member has lost all neighbours.
     Isolated,
-    /// This small ring merges into another one. Join that ring through this member, with a new address. [`RingEvent::HandedOver`]
+    /// This small ring merges into another one. Join that ring through this member. [`RingEvent::HandedOver`]
     /// follows for the old range.
     Dissolved(Contact<P>),
     /// A member to remember as a known peer.

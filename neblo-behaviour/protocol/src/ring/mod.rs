@@ -13,7 +13,7 @@
 //! | knows its neighbours | `stabilise`, `successors`; `roster` in a ring of up to eight members |
 //! | owns a range | `own_range`, `epochs`, `epoch_ack` |
 //! | hands ranges over | `handover`, `outgoing`, `incoming` |
-//! | finds the next hop to an address | `routing`, `fingers` |
+//! | finds the next hop to an address | `routing`, `fingers`, `level` |
 //! | merges its ring with another | `ring_merge` |
 
 mod epoch_ack;
@@ -25,6 +25,7 @@ mod incoming;
 mod interface;
 mod joining;
 mod leaving;
+mod level;
 mod message;
 mod outgoing;
 mod own_range;
@@ -41,6 +42,7 @@ use std::time::Duration;
 
 pub use fingers::{Finger, Fingers};
 pub use interface::{RingEvent, RingInput, RingTimer};
+pub use level::Level;
 pub use message::*;
 pub use rounds::Rounds;
 pub use routing::Hop;
@@ -183,6 +185,7 @@ impl<P: Peer> Ring<P> {
             RingMessage::Give(give) => self.on_give(ctx, from, &give),
             RingMessage::Accepted(step) => self.on_accepted(ctx, from, &step),
             RingMessage::Refused(step) => self.on_refused(ctx, from, &step),
+            RingMessage::Migrating(step) => self.on_migrating(from, &step),
             RingMessage::Migrated(step) => self.on_migrated(ctx, from, step),
             RingMessage::Settled(step) => self.on_settled(ctx, from, &step),
             RingMessage::Hear(hear) => self.on_hear(ctx, from, hear),
@@ -203,7 +206,7 @@ impl<P: Peer> Ring<P> {
             RingTimer::InheritPending(number) => self.inherit_pending(ctx, number),
             RingTimer::RepeatEpoch(epoch) => self.repeat_epoch(ctx, epoch),
             RingTimer::ForgetEpoch(epoch) => self.forget_epoch(epoch),
-            RingTimer::RestoreData(epoch) => self.mark_lost(ctx, |incoming| incoming.epoch == epoch),
+            RingTimer::RestoreData(epoch) => self.restore_unless_flowing(ctx, epoch),
         }
         self.send_deferred(ctx);
     }

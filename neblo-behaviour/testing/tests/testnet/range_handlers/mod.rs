@@ -2,13 +2,15 @@
 
 mod overlay;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::StreamExt;
 use futures::executor::block_on;
 use futures::future::join_all;
-use neblo_behaviour::{AddrRange, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
+use futures::{FutureExt, StreamExt};
+use neblo_behaviour::{AddrRange, Ask, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use self::overlay::{GET, PUT, store_values};
 use super::*;
@@ -39,14 +41,20 @@ async fn start_pair(net: &Testnet) -> [Node; 2] {
     pair
 }
 
+/// Returns a handle that hides among four nodes, and goes on among fewer.
+fn with_consent(node: &Node) -> Handle {
+    node.handle().clone().with_weak_anonymity(true)
+}
+
 async fn put_values(node: &Node, addresses: impl IntoIterator<Item = OverlayAddr>) -> Vec<OverlayAddr> {
-    let put = async |to: OverlayAddr| node.handle().ask(to, PUT, to.to_string()).await.map(|_| to).unwrap();
+    let put = async |to: OverlayAddr| with_consent(node).ask(to, PUT, to.to_string()).await.map(|_| to).unwrap();
     futures::stream::iter(addresses).map(put).buffered(32).collect().await
 }
 
 async fn expect_values(node: &Node, addresses: &[OverlayAddr]) {
-    let get =
-        async |to: &OverlayAddr| assert_eq!(node.handle().ask(*to, GET, "").await, Ok(to.to_string().into_bytes()));
+    let get = async |to: &OverlayAddr| {
+        assert_eq!(with_consent(node).ask(*to, GET, "").await, Ok(to.to_string().into_bytes()))
+    };
     futures::stream::iter(addresses).for_each_concurrent(32, get).await;
 }
 
@@ -84,7 +92,7 @@ fn the_overlays_store_denies_and_loses_no_value_while_nodes_join_and_leave() {
         };
         tokio::select! { biased; () = changing => {}, () = using => {} }
         expect_values(&first, &stored).await;
-        assert_eq!(first.handle().ask("absent", GET, "").await, Err(Failure::Refused));
+        assert_eq!(with_consent(&first).ask("absent", GET, "").await, Err(Failure::Refused));
     });
 }
 
@@ -104,7 +112,7 @@ async fn take_range_back(net: &Testnet, first: &Node) -> OverlayAddr {
 fn an_address_that_comes_back_during_its_migration_is_not_denied() {
     run(async |net| {
         let first = start_unjoined(&net).await;
-        let (release, released) = tokio::sync::watch::channel(false);
+        let (release, released) = watch::channel(false);
         let on_range = async move |change| {
             if matches!(change, RangeChange::Migration(_)) {
                 released.clone().wait_for(|is_released| *is_released).await.unwrap();
@@ -112,14 +120,14 @@ fn an_address_that_comes_back_during_its_migration_is_not_denied() {
             Ok::<_, Failure>(())
         };
         tokio::spawn(first.handle().handle_ranges(on_range).await.unwrap());
-        let deny = |_: &Handle, _: neblo_behaviour::Ask, responder: Responder| responder.respond_as_owner(None);
+        let deny = |_: &Handle, _: Ask, responder: Responder| responder.respond(None);
         first.handle().set_request_receiver(GET, deny).await.unwrap();
         let moved = take_range_back(&net, &first).await;
         net.advance(2 * MINUTE).await;
 
-        assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::NotYet));
+        assert_eq!(with_consent(&first).ask(moved, GET, "").await, Err(Failure::NotYet));
         release.send_replace(true);
-        assert_eq!(first.handle().ask(moved, GET, "").await, Err(Failure::Refused));
+        assert_eq!(with_consent(&first).ask(moved, GET, "").await, Err(Failure::Refused));
     });
 }
 
@@ -135,6 +143,189 @@ fn an_address_that_comes_back_is_changing_until_the_closure_returns() {
 
         net.wait_until(async || first.handle().owns(moved).await == Ok(Ownership::Yes)).await;
         assert!(clock.now() >= end);
+    });
+}
+
+type Values = Arc<Mutex<BTreeMap<OverlayAddr, Vec<u8>>>>;
+
+/// Keeps values with the paper's closures.
+async fn start_with_closures(net: &Testnet, values: Values) -> Node {
+    let node = start_unjoined(net).await;
+    let (stored, read, moved) = (values.clone(), values.clone(), values);
+    let on_put = move |_: &Handle, put: Ask, responder: Responder| {
+        stored.lock().insert(put.to, put.payload);
+        responder.respond(Some(vec![]));
+    };
+    let on_get = move |_: &Handle, get: Ask, responder: Responder| responder.respond(read.lock().get(&get.to).cloned());
+    let migrate = move |neblo: &Handle, migration: Migration| {
+        if migration.role != Role::Primary {
+            return;
+        }
+        let moving: Vec<_> = moved.lock().extract_if(.., |to, _| migration.range.contains(*to)).collect();
+        for (to, value) in moving {
+            block_on(neblo.ask(to, PUT, value)).unwrap();
+        }
+    };
+    node.handle().set_request_receiver(PUT, on_put).await.unwrap();
+    node.handle().set_request_receiver(GET, on_get).await.unwrap();
+    node.handle().set_migration_handler(migrate).await.unwrap();
+    node
+}
+
+/// Returns the values that lie at these addresses.
+fn create_values(addresses: &[OverlayAddr]) -> Values {
+    Arc::new(Mutex::new(addresses.iter().map(|to| (*to, to.to_string().into_bytes())).collect()))
+}
+
+#[test]
+fn a_closure_hands_over_the_values_of_an_earlier_run_and_none_is_denied() {
+    run(async |net| {
+        let addresses: Vec<OverlayAddr> = (0..20_u32).map(|number| number.to_string().as_str().into()).collect();
+        let first = start_with_closures(&net, Values::default()).await;
+        subscribe(&first, None).await;
+        let returning = start_with_closures(&net, create_values(&addresses)).await;
+        subscribe(&returning, Some(&first)).await;
+        net.advance(5 * SECOND).await;
+        let third = start_with_closures(&net, Values::default()).await;
+        subscribe(&third, Some(&first)).await;
+        expect_values(&third, &addresses).await;
+        assert_eq!(third.handle().clone().without_anonymity().ask("absent", GET, "").await, Err(Failure::Refused));
+    });
+}
+
+#[test]
+fn the_messages_of_a_closure_arrive_before_its_node_has_left() {
+    run(async |net| {
+        let [first, leaver] = start_pair(&net).await;
+        let mut arrived = first.handle().message_receiver(PUT).await.unwrap();
+        let to = leaver.handle().address().await.unwrap().unwrap();
+        let migrate = move |neblo: &Handle, migration: Migration| {
+            if migration.role == Role::Secondary(7) && migration.range.after == migration.range.to {
+                neblo.try_send(1, PUT, to, b"last".to_vec()).unwrap();
+            }
+        };
+        leaver.handle().set_migration_handler(migrate).await.unwrap();
+        leaver.handle().leave().await.unwrap();
+        assert_eq!(arrived.next().now_or_never().flatten().unwrap().payload, b"last");
+    });
+}
+
+/// Lets a node take this `time` for each of the ten requests that it sends in a migration. Returns whether it has sent them.
+async fn migrate_slowly(node: &Node, time: Duration) -> watch::Receiver<bool> {
+    let (done, is_done) = watch::channel(false);
+    let sender = node.handle().clone().without_anonymity();
+    let on_range = async move |change| {
+        if let RangeChange::Migration(Migration { range, role: Role::Primary, .. }) = change {
+            for _ in 0..if *done.borrow() { 0 } else { 10 } {
+                sender.clock().sleep(time).await;
+                sender.ask(range.to, PUT, "").await?;
+            }
+            done.send_replace(true);
+        }
+        Ok::<_, Failure>(())
+    };
+    tokio::spawn(node.handle().handle_ranges(on_range).await.unwrap());
+    is_done
+}
+
+async fn start_receiver(net: &Testnet, known: Option<&Node>) -> Node {
+    let node = start_unjoined(net).await;
+    tokio::spawn(node.handle().answer(PUT, async |_| Some("")).await.unwrap());
+    subscribe(&node, known).await;
+    node
+}
+
+#[test]
+fn joiners_wait_for_their_data_as_long_as_it_flows() {
+    run(async |net| {
+        let first = start_receiver(&net, None).await;
+        let is_sent = migrate_slowly(&first, 30 * SECOND).await;
+        let mut joiners = Vec::new();
+        for _ in 0..4 {
+            joiners.push(start_receiver(&net, Some(&first)).await);
+        }
+        net.advance(4 * MINUTE).await;
+        assert!(!*is_sent.borrow());
+        for expected in [Ownership::Changing, Ownership::Yes] {
+            for joiner in &joiners {
+                let address = joiner.handle().address().await.unwrap().unwrap();
+                assert_eq!(joiner.handle().owns(address).await, Ok(expected));
+            }
+            net.advance(2 * MINUTE).await;
+        }
+    });
+}
+
+#[test]
+fn a_node_leaves_for_as_long_as_its_data_flows() {
+    for (time, is_in_time) in [(30 * SECOND, true), (70 * SECOND, false)] {
+        run(async |net| {
+            let first = start_receiver(&net, None).await;
+            let leaver = start_receiver(&net, Some(&first)).await;
+            let is_sent = migrate_slowly(&leaver, time).await;
+            assert_eq!(leaver.handle().leave().await.is_ok(), is_in_time);
+            assert_eq!(*is_sent.borrow(), is_in_time);
+        });
+    }
+}
+
+#[test]
+fn nodes_take_their_old_places_after_a_restart_of_one_and_of_all() {
+    run_seeds(1..3, async |net| {
+        net.configure(|config| config.with_subgroups(false));
+        net.set_delay(Duration::from_millis(50));
+        let mut nodes = Vec::new();
+        for count in [5, 11] {
+            while nodes.len() < count {
+                let node = net.start_unjoined_node().await;
+                subscribe(&node, nodes.first()).await;
+                nodes.push(node);
+            }
+            let places = list_places(&net, &nodes).await;
+            nodes[2].restart_unjoined().await;
+            subscribe(&nodes[2], Some(&nodes[3])).await;
+            assert_eq!(list_places(&net, &nodes).await, places);
+
+            nodes.iter().for_each(Node::kill);
+            join_all(nodes.iter_mut().map(Node::restart_unjoined)).await;
+            let others =
+                |node: &Node| nodes.iter().map(|other| other.address()).filter(|it| *it != node.address()).collect();
+            join_all(nodes.iter().map(async |node| node.handle().rejoin(others(node)).await.unwrap())).await;
+            assert_eq!(list_places(&net, &nodes).await, places);
+        }
+    });
+}
+
+/// Returns the upper halves of both ends of each node's range, once the ring is calm.
+async fn list_places(net: &Testnet, nodes: &[Node]) -> Vec<[u128; 2]> {
+    net.advance(MINUTE).await;
+    let mut places = Vec::new();
+    for node in nodes {
+        let range = node.handle().status().await.unwrap().range.unwrap();
+        places.push([range.after.0 >> 64, range.to.0 >> 64]);
+    }
+    places
+}
+
+#[test]
+fn a_second_user_of_a_port_is_refused() {
+    run(async |net| {
+        let node = start_unjoined(&net).await;
+        let handle = node.handle();
+        let is_refused = |result: Result<(), Failure>| matches!(result, Err(Failure::Invalid(_)));
+        let deny = |_: &Handle, _: Ask, _: Responder| ();
+        let requests = handle.request_receiver(PUT).await.unwrap();
+        assert!(is_refused(handle.request_receiver(PUT).await.map(drop)));
+        assert!(is_refused(handle.answer(PUT, async |question| Some(question)).await.map(drop)));
+        assert!(is_refused(handle.set_request_receiver(PUT, deny).await));
+        // Messages have a receiver of their own.
+        let _messages = handle.message_receiver(PUT).await.unwrap();
+        drop(requests);
+        handle.set_request_receiver(PUT, deny).await.unwrap();
+        assert!(is_refused(handle.set_request_receiver(PUT, deny).await));
+        assert!(is_refused(handle.request_receiver(PUT).await.map(drop)));
+        handle.clear_handlers(PUT).await.unwrap();
+        handle.request_receiver(PUT).await.unwrap();
     });
 }
 
@@ -166,6 +357,30 @@ fn leave_fails_if_a_closure_is_too_slow_or_panics() {
         failing.handle().set_migration_handler(migrate).await.unwrap();
         assert!(read_cause(failing.handle().leave().await).contains("has failed"));
     });
+}
+
+#[test]
+fn leave_fails_unless_a_closures_request_gets_an_answer_in_the_end() {
+    for is_received in [true, false] {
+        run(async |net| {
+            let [first, leaver] = start_pair(&net).await;
+            let to = leaver.handle().address().await.unwrap().unwrap();
+            let migrate = move |neblo: &Handle, migration: Migration| {
+                if migration.role == Role::Primary && migration.range.contains(to) {
+                    let _ignored = block_on(neblo.ask(to, PUT, "value"));
+                }
+            };
+            leaver.handle().set_migration_handler(migrate).await.unwrap();
+            let receiving = async {
+                net.advance(5 * SECOND).await;
+                if is_received {
+                    tokio::spawn(first.handle().answer(PUT, async |_| Some("")).await.unwrap());
+                }
+            };
+            let (left, ()) = tokio::join!(leaver.handle().leave(), receiving);
+            assert_eq!(left.is_ok(), is_received, "{left:?}");
+        });
+    }
 }
 
 #[test]
@@ -212,10 +427,10 @@ fn a_requester_waits_while_the_owner_answers_not_yet() {
             std::future::ready(())
         };
         tokio::spawn(owner.handle().request_receiver(GET).await.unwrap().for_each(answer));
-        assert_eq!(asker.handle().ask(to, GET, "").await.unwrap(), b"now");
+        assert_eq!(with_consent(&asker).ask(to, GET, "").await.unwrap(), b"now");
         net.advance(10 * SECOND).await;
-        assert_eq!(asker.handle().ask(to, GET, "").await, Err(Failure::NotYet));
-        let response = asker.handle().request(1, GET, to, vec![], 3 * SECOND).await.unwrap();
+        assert_eq!(with_consent(&asker).ask(to, GET, "").await, Err(Failure::NotYet));
+        let response = with_consent(&asker).request(1, GET, to, vec![], 3 * SECOND).await.unwrap();
         assert_eq!(response.wait().await, Err(Failure::NotYet));
     });
 }
