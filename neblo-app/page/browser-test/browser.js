@@ -19,6 +19,18 @@ export async function visit(address, options) {
   return page;
 }
 
+/** Opens the page of a node, at one of its views. */
+export async function openPage(node, view) {
+  const page = await visit(await node.run('open', '--print'));
+  if (view) await go(page, view);
+  return page;
+}
+
+/** Saves a picture of the page, if SCREENSHOTS names a folder. */
+export async function takeScreenshot(page, name) {
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
+}
+
 export const see = (where, text) => where.getByText(text).first().waitFor();
 export const click = (where, name) => where.getByRole('button', { name }).first().click();
 export const go = (page, name) => page.getByRole('navigation').getByRole('link', { name }).click();

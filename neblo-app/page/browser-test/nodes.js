@@ -56,8 +56,13 @@ export class Node {
   }
 
   /** Starts the node. It joins through `first`, if there is one. */
-  async start(first) {
-    this.process = spawn(this.program, ['up', '--open', '--json', ...(first ? ['--bootstrap', first.address] : [])], { env: this.env });
+  start(first) {
+    return this.launch('up', '--open', ...(first ? ['--bootstrap', first.address] : []));
+  }
+
+  /** Runs a command that becomes the node, and returns once that listens. */
+  async launch(...args) {
+    this.process = spawn(this.program, [...args, '--json'], { env: this.env });
     process.on('exit', () => this.process.kill('SIGKILL'));
     this.process.stderr.on('data', text => (this.log += text));
     for await (const line of createInterface(this.process.stdout)) {
@@ -68,12 +73,17 @@ export class Node {
   }
 
   async stop() {
-    if (this.process.exitCode === null && this.process.kill()) await once(this.process, 'exit');
+    if (this.process?.exitCode === null && this.process.kill()) await once(this.process, 'exit');
   }
 
   /** Runs a command, and returns its output. */
   async run(...args) {
     return (await promisify(execFile)(process.env.NEBLO, args, { env: this.env, cwd: this.home, timeout: 3 * DEADLINE })).stdout.trim();
+  }
+
+  /** Runs a command, and returns its lines of JSON. */
+  async ask(...args) {
+    return (await this.run(...args, '--json')).split('\n').filter(Boolean).map(line => JSON.parse(line));
   }
 
   /** Posts an empty request to the node's socket. */
