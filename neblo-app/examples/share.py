@@ -29,6 +29,8 @@ def call(data_dir: str, route: str, request: dict) -> Iterator[dict]:
 def main(mine: str, theirs: str, file: str, folder: str) -> None:
     *_, published = call(mine, "/v1/publish", {"path": str(Path(file).resolve())})
     print("published", published["link"])
+    for reason, names in published.get("left_out", {}).items():
+        print(f"partly done, and held back: {', '.join(names)} ({reason})", file=sys.stderr)
 
     found = call(theirs, "/v1/search", {"query": Path(file).stem, "limit": 10, "timeout_ms": 5000})
     hits = [event for event in found if event["event"] == "hit"]

@@ -40,7 +40,8 @@ export function testAlbums(find) {
     await friend.run('get', albums[0].link);
     assert.deepEqual(fs.readdirSync(`${friend.home}/Sunday`), ['a.jpg', 'c.jpg']);
     assert.ok(friend.read('Sunday/c.jpg').length < PLACE.length);
-    assert.doesNotMatch(await friend.run('publish', 'Sunday', '--unlisted', '--json'), /photo was taken/);
+    await friend.run('publish', 'Sunday', '--unlisted', '--no-clean');
+    assert.equal((await list(friend)).find(it => it.name === 'Sunday').reveals, undefined);
   });
 
   test('cleaning says what it does; an open album grows, in the order of time', async () => {

@@ -98,12 +98,13 @@ test('a dropped folder and a chosen file are shared after a preview', async () =
   await sharing.locator('[multiple]').setInputFiles({ name: 'Grüße.txt', mimeType: 'text/plain', buffer: Buffer.from('See you on Sunday') });
   await see(findRow(sharing, 'Grüße.txt'), '17 bytes');
   await see(findRow(sharing, 'Holiday'), /keys or passwords \(id_rsa\)/);
-  await see(findRow(sharing, 'Holiday'), /where .* taken/);
   assert.equal(await founder.run('list', '--json'), '');
 
   await findRow(sharing, 'Holiday').getByLabel('Remove places and names').uncheck();
+  await see(findRow(sharing, 'Holiday'), /where .* taken/);
   await click(sharing, 'Share all 2');
   await see(findRow(sharing, 'Holiday'), /^Shared$/);
+  await see(findRow(sharing, 'Holiday'), 'places, names or cameras in place.jpg');
   await click(findRow(sharing, 'Grüße.txt'), 'Copy link');
   await see(sharing, 'Copied');
   await others[0].run('get', await readClipboard(sharing));

@@ -46,6 +46,9 @@ pub fn read_creation_time(path: &Path) -> Option<u128> {
     created.duration_since(std::time::UNIX_EPOCH).ok().map(|since| since.as_nanos()).filter(|since| *since > 0)
 }
 
+/// Whether each change of a file moves its [own time](read_own_time).
+pub const OWN_TIME_TELLS_CHANGES: bool = cfg!(unix);
+
 /// A time that no copy of the file has, in seconds and nanoseconds: the last change of its inode, or on Windows its creation.
 pub fn read_own_time(path: &Path) -> io::Result<(i64, i64)> {
     find_own_time(&std::fs::metadata(path)?)

@@ -16,11 +16,12 @@ use tokio::sync::mpsc;
 use crate::{
     formats::{codes::link::Target, query},
     frontend::api::{
-        CommandSearchEvent, GetEvent, GetRequest, InviteRequest, PublishEvent, PublishRequest, SearchEvent, SearchHit,
-        SearchRequest, UnpublishRequest,
+        CommandSearchEvent, GetEvent, GetRequest, InviteRequest, Publication, PublishEvent, PublishRequest,
+        SearchEvent, SearchHit, SearchRequest, UnpublishRequest,
     },
     node::Node,
-    problem::{Code, NodeProblem, Problem},
+    problem::{Code, NextStep, NodeProblem, Problem},
+    storage::traces::describe_refused,
     tasks,
 };
 
@@ -58,6 +59,8 @@ pub struct Files {
     handle: Handle,
     allow_weak: bool,
     ask_leaders: bool,
+    cleans: bool,
+    tells_dates: bool,
     deadline: Duration,
 }
 
@@ -120,16 +123,24 @@ impl Files {
     /// Publishes a file or folder, and returns its link once others can find it. The node reads the files where they are, so leave them
     /// there. It offers them again after a restart.
     ///
+    /// Others get photos, films and documents [without places, names and cameras](Options::with_cleaning), and learn
+    /// [no dates](Options::with_dates). Your own files stay as they are.
+    ///
     /// Hidden files, keys and passwords stay at home. Dropping the future before it returns publishes nothing. To follow the reading of a
     /// large folder, call [`Service::publish`](crate::node::Service::publish) of the [`node`](Self::node).
     ///
     /// # Errors
     ///
     /// The path cannot be read, or the network is not ready at the deadline. Time for reading does not count.
+    ///
+    /// A file that reveals something and cannot be cleaned is held back. If its folder has other files, those are published, and the call
+    /// fails with [`Code::Partial`]. The message then names the files, and ends with the link.
     pub async fn publish(&self, path: impl AsRef<Path>) -> Result<String, Problem> {
         let request = PublishRequest {
             path: path::to_text(path.as_ref())?,
             allow_weak: self.allow_weak,
+            no_clean: !self.cleans,
+            dates: self.tells_dates,
             ..PublishRequest::default()
         };
         path::check_exists(self.node.service(), &request.path).await?;
@@ -138,7 +149,7 @@ impl Files {
         self.wait_ready("publish").await?;
         loop {
             match self.publish_once(request.clone(), &mut announced).await {
-                Ok(link) => return Ok(link),
+                Ok(published) => return check_whole(published),
                 // Reading a large folder may take longer than the deadline.
                 Err(problem) => self.wait_again(problem, announced.unwrap_or(began)).await?,
             }
@@ -150,9 +161,9 @@ impl Files {
         &self,
         request: PublishRequest,
         announced: &mut Option<Instant>,
-    ) -> Result<String, NodeProblem> {
+    ) -> Result<Publication, NodeProblem> {
         let service = self.node.service().clone();
-        let mut link = None;
+        let mut published = None;
         follow(
             |events| async move { service.publications.publish(request, events).await },
             |event| match event {
@@ -160,12 +171,12 @@ impl Files {
                     announced.get_or_insert_with(|| self.handle.clock().now());
                 }
                 PublishEvent::Warning { message } => log(&message),
-                PublishEvent::Published(publication) => link = Some(publication.link),
+                PublishEvent::Published(publication) => published = Some(publication),
                 _ => {}
             },
         )
         .await?;
-        link.ok_or_else(|| NodeProblem::failed("publishing ended without a link"))
+        published.ok_or_else(|| NodeProblem::failed("publishing ended without a link"))
     }
 
     /// Stops publishing. The files stay where they are.
@@ -306,6 +317,16 @@ impl Files {
     pub async fn leave(self) {
         self.node.leave().await;
     }
+}
+
+/// Returns the link of a publication, unless the node has held some of its files back.
+fn check_whole(Publication { link, left_out, .. }: Publication) -> Result<String, Problem> {
+    if left_out.is_empty() {
+        return Ok(link);
+    }
+    let held_back: Vec<_> = describe_refused(&left_out).collect();
+    let message = format!("partly done: {}; the other files have the link {link}", held_back.join("; "));
+    Err(hints::word(NodeProblem::new(Code::Partial, message).next(NextStep::PublishUncleaned)))
 }
 
 /// Runs a call of the node and passes its events to `take`. The call is a separate task, so that it can clean up if the caller goes away.

@@ -27,12 +27,12 @@ pub(crate) struct Preview {
     pub(crate) files: usize,
     pub(crate) size: u64,
     pub(crate) warnings: Vec<String>,
-    /// Whether some file tells a place or a name.
+    /// Whether the node would clean some file, or hold it back.
     pub(crate) traces: bool,
     /// The photos and films that say when they were taken. Cleaning removes that, unless it is asked not to.
     pub(crate) timed: usize,
-    /// The files that cleaning would leave out, by the reason.
+    /// The files that cleaning would hold back, by the reason.
     pub(crate) left_out: crate::storage::traces::Refused,
-    /// The files for which the last two took too long to find out.
+    /// The files for which the last three took too long to find out. Publishing cleans them all the same.
     pub(crate) untried: usize,
 }

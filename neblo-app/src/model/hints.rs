@@ -143,7 +143,6 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::ListToFollow => "leave out --follow, or show its names to everybody with --listed".into(),
         NextStep::List => "to list it, add --listed".into(),
         NextStep::StopCleaning => "to share your own files, add --no-clean".into(),
-        NextStep::TellDates => "to tell them, add --dates".into(),
         NextStep::RemoveTimeTaken => "to remove it, add --no-keep-time".into(),
         NextStep::AllowCopies => "to allow them, add --copies".into(),
         NextStep::PublishNow => "to share it at once, use --now".into(),

@@ -1,6 +1,6 @@
 //! Requests and answers of `neblo publish` and `neblo unpublish`, and the publications that `neblo list` prints.
 
-use std::{io, path::Path};
+use std::{collections::BTreeMap, io, path::Path};
 
 use neblo_platform::file_id::identify;
 use serde::{Deserialize, Serialize};
@@ -8,10 +8,13 @@ use serde::{Deserialize, Serialize};
 use crate::{
     formats::metadata::unlisted::UNLISTED_TAG,
     problem::{NodeProblem, Problem},
-    storage::traces::Refused,
+    storage::traces::{Cleaner, MAX_EXAMPLES},
 };
 
 /// `neblo publish`: the request.
+///
+/// By default, the node cleans photos, films and documents that name somebody, and tells no dates. It holds back what reveals something
+/// and cannot be cleaned.
 ///
 /// A choice for privacy holds for later versions too. So each has a second option that ends it. `false` chooses nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,19 +47,19 @@ pub struct PublishRequest {
     /// Publish it again with the tags and options of the last time.
     #[serde(default)]
     pub(crate) again: bool,
-    /// Publish a copy without places, names and dates.
+    /// Clean every file, songs too, and hold back all that cannot be cleaned.
     #[serde(default)]
     pub(crate) clean: bool,
-    /// Publish the user's own files again, after `clean`.
+    /// Publish the files as they are. Of later versions, it holds only for those with `again`, and for followed ones.
     #[serde(default)]
     pub(crate) no_clean: bool,
-    /// Whether a cleaned copy says when photos and films were taken. Without it, as in the last version, or else not.
+    /// Whether cleaned photos and films say when they were taken. Without it, as in the last version, or else not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_time: Option<bool>,
-    /// Do not tell on which days the files were last changed.
+    /// Tell no dates, even if the last version did and this one comes with `again`.
     #[serde(default)]
     pub(crate) no_dates: bool,
-    /// Tell the dates again, after `no_dates`.
+    /// Tell on which days the files were last changed. It holds for the same later versions as `no_clean`.
     #[serde(default)]
     pub(crate) dates: bool,
     /// Do not let keepers hold a copy.
@@ -89,6 +92,15 @@ pub struct PublishRequest {
 }
 
 impl PublishRequest {
+    pub(crate) fn cleans(&self) -> bool {
+        self.clean || !self.no_clean
+    }
+
+    /// Returns how its files are cleaned, if they are.
+    pub(crate) fn cleaner(&self) -> Option<Cleaner> {
+        self.cleans().then_some(Cleaner { keeps_time: self.keep_time == Some(true), is_strict: self.clean })
+    }
+
     pub(crate) fn is_later(&self) -> bool {
         self.later == Some(true)
     }
@@ -133,7 +145,7 @@ impl FileId {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum PublishEvent {
-    /// Reading the source.
+    /// Reading and cleaning the source.
     Hashing {
         /// Bytes read.
         done: u64,
@@ -176,6 +188,30 @@ pub struct Publication {
     pub reason: Option<String>,
     /// The day it expires on unless it is renewed, days since 1970.
     pub expiry_day: u32,
+    /// Whether others get some of its files in a cleaned form.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cleaned: bool,
+    /// The files that are held back, by the reason why they cannot be cleaned. With any, publishing is only partly done.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<String, Vec<String>>,
+}
+
+/// The shared files that tell a place, a name or a camera.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Revealing {
+    /// Their number.
+    pub(crate) files: usize,
+    /// The names of the first few.
+    pub(crate) examples: Vec<String>,
+}
+
+impl Revealing {
+    /// `None` if there are none.
+    pub(crate) fn describe(names: &[String]) -> Option<Self> {
+        let examples = names.iter().take(MAX_EXAMPLES).cloned().collect();
+        (!names.is_empty()).then_some(Self { files: names.len(), examples })
+    }
 }
 
 /// A [`Publication`], as `neblo list` prints it. All are fields of one JSON object.
@@ -199,18 +235,18 @@ pub(crate) struct ListedPublication {
     /// Whether its user has yet to say if the node publishes each new version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) undecided: bool,
-    /// The user's file or folder, if `path` is a cleaned copy of it.
+    /// The user's file or folder, if `path` is a cleaned copy of it. Only releases up to 0.2.6 made those.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) original: Option<String>,
-    /// Whether it is a cleaned copy, also of something that was dropped.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_cleaned: bool,
-    /// Whether that copy says when photos and films were taken.
+    /// Whether cleaned photos and films say when they were taken.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) keeps_time: bool,
-    /// The files that it lacks, by the reason why they cannot be cleaned.
-    #[serde(default, skip_serializing_if = "Refused::is_empty")]
-    pub(crate) left_out: Refused,
+    /// Whether others learn on which days its files were last changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) tells_dates: bool,
+    /// Missing if no file reveals anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reveals: Option<Revealing>,
     /// Says what the node has left out of this version, or why it publishes no new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) note: Option<String>,

@@ -120,8 +120,6 @@ pub(crate) enum NextStep {
     List,
     /// Publish the user's own files in place of their cleaned copy.
     StopCleaning,
-    /// Publish the dates of the files again.
-    TellDates,
     /// Clean the files of the time at which they were taken too.
     RemoveTimeTaken,
     /// Let keepers hold a copy again.

@@ -1,116 +1,123 @@
-//! Warns of what files tell about their owner.
-
-#[cfg_attr(not(feature = "clean"), path = "traces/no_reader.rs")]
-mod reader;
+//! Cleans files of what they tell about their owner, with the crate `neblo-traces`. All that takes a path blocks on the disk.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
+use neblo_traces::{CleanError, Options, Outcome};
 
-pub(crate) use self::reader::{check, clean, find_refusal, find_time_taken};
+use super::content::{ContentError, Outboards, Patch, PatchWriter, open_regular};
 use crate::formats::{metadata::media_type_of, names::is_deceptive};
 
-/// Most files, and most people, that one warning names.
-const MAX_EXAMPLES: usize = 5;
+/// Most files that one warning names.
+pub(crate) const MAX_EXAMPLES: usize = 5;
 
-/// Time for trying to clean a folder. People wait for it.
-const REHEARSE_WITHIN: Duration = Duration::from_secs(20);
+/// Time for a preview, which people wait for. Publishing does not depend on it.
+const REHEARSE_WITHIN: Duration = Duration::from_secs(10);
 
-/// The names of files as others see them, by path on disk.
-pub(crate) type Names = BTreeMap<PathBuf, String>;
-
-/// The files that a cleaned copy lacks, by the reason.
+/// The files that are held back, by the reason why they cannot be cleaned.
 pub(crate) type Refused = BTreeMap<String, Vec<String>>;
+
+/// The user's choices for cleaning.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Cleaner {
+    /// Whether photos and films go on saying when they were taken.
+    pub(crate) keeps_time: bool,
+    /// Whether it cleans every file, or holds it back. Otherwise, songs and the files that reveal nothing go as they are.
+    pub(crate) is_strict: bool,
+}
+
+/// The result of cleaning one file.
+#[derive(Debug)]
+pub(crate) enum Cleaning {
+    /// Others may get it, through this patch if it needs one. Its user should know the remarks.
+    Done { patch: Option<Patch>, remarks: Vec<String> },
+    /// It is held back, for this reason.
+    Refused(String),
+}
+
+impl Cleaner {
+    /// Saves the patch of a file, if it needs one.
+    pub(crate) fn clean(self, path: &Path, outboards: &Outboards) -> Result<Cleaning, ContentError> {
+        let options = Options::default().with_time_taken(self.keeps_time).with_strictness(self.is_strict);
+        let (mut file, found) = open_regular(path)?;
+        let mut writer = PatchWriter::new(outboards);
+        let remarks = match options.clean(&mut file, &mut writer) {
+            Ok(Outcome::Cleaned(remarks)) => remarks.iter().map(ToString::to_string).collect(),
+            Ok(Outcome::Untouched) => return Ok(Cleaning::Done { patch: None, remarks: Vec::new() }),
+            Ok(Outcome::Unsearched) => {
+                let remark = "it is damaged, encrypted or too large, so NEBLO cannot look for names in all of it";
+                return Ok(Cleaning::Done { patch: None, remarks: vec![remark.to_owned()] });
+            }
+            Err(CleanError::Io(error)) => return Err(writer.explain(path, error)),
+            Err(refusal) => return Ok(Cleaning::Refused(refusal.to_string())),
+        };
+        let patch = writer.finish(&file, found.len).map_err(|error| writer.explain(path, error))?;
+        match options.verify(&mut outboards.open_patched(path, patch)?) {
+            Ok(()) => Ok(Cleaning::Done { patch, remarks }),
+            Err(CleanError::Io(error)) => Err(writer.explain(path, error)),
+            Err(refusal) => Ok(Cleaning::Refused(refusal.to_string())),
+        }
+    }
+}
+
+/// Whether a file tells a place, a name or a camera.
+pub(crate) fn reveals(path: &Path) -> Result<bool, ContentError> {
+    let (mut file, _) = open_regular(path)?;
+    neblo_traces::reveals(&mut file).map_err(|error| ContentError::read("read", path, error))
+}
 
 /// Whether a file of this name may say when it was taken.
 pub(crate) fn may_tell_time(name: &str) -> bool {
     ["image/", "video/"].iter().any(|kind| media_type_of(name).starts_with(kind))
 }
 
-/// Says which files a cleaned copy lacks. Each one is named, because the user must not believe that it is shared.
+/// Returns when a photo or film was taken, in seconds since 1970.
+pub(crate) fn find_time_taken(path: &Path) -> Option<i64> {
+    neblo_traces::find_time_taken(&mut open_regular(path).ok()?.0)
+}
+
+/// Says which files are held back. Each one is named, because the user must not believe that it is shared.
 pub(crate) fn describe_refused(refused: &Refused) -> impl Iterator<Item = String> {
     refused.iter().map(|(why, names)| {
         let names = names.join(", ").replace(is_deceptive, "\u{fffd}");
-        format!("left out of the copy, since NEBLO cannot clean them: {names} ({why})")
+        format!("held back, since NEBLO cannot clean them: {names} ({why})")
     })
-}
-
-/// The result of a check.
-#[derive(Debug, Default)]
-pub(crate) struct Report {
-    /// Sentences for the user. They name files and people.
-    pub(crate) warnings: Vec<String>,
-    /// The sorts of traces in them.
-    pub(crate) sorts: Sorts,
 }
 
 /// The effect that cleaning would have on some files.
 #[derive(Debug, Default)]
 pub(crate) struct Rehearsal {
-    /// The files that would lose the time taken.
+    pub(crate) cleaned: usize,
+    /// Those of them that would lose the time taken.
     pub(crate) timed: usize,
     pub(crate) refused: Refused,
     /// The files whose turn came too late.
     pub(crate) untried: usize,
 }
 
-/// Tries to clean files, each with its name, and writes nothing. Blocks on the disk.
+/// Tries to clean files, each with its name, and writes nothing.
 #[expect(clippy::disallowed_methods, reason = "it limits real work")]
 pub(crate) fn rehearse<'a>(files: impl IntoIterator<Item = (&'a str, &'a Path)>) -> Rehearsal {
     let (mut rehearsal, deadline) = (Rehearsal::default(), Instant::now() + REHEARSE_WITHIN);
     for (name, path) in files {
-        let name = if name.is_empty() { path.file_name().unwrap_or_default().to_string_lossy() } else { name.into() };
         if Instant::now() >= deadline {
             rehearsal.untried += 1;
-        } else if let Some(why) = find_refusal(path) {
-            rehearsal.refused.entry(why).or_default().push(name.into_owned());
-        } else if may_tell_time(&name) && find_time_taken(path).is_some() {
-            rehearsal.timed += 1;
+            continue;
+        }
+        let name = if name.is_empty() { path.file_name().unwrap_or_default().to_string_lossy() } else { name.into() };
+        let Ok((mut file, _)) = open_regular(path) else { continue };
+        match Options::default().clean(&mut file, &mut io::sink()) {
+            Ok(Outcome::Cleaned(_)) => {
+                rehearsal.cleaned += 1;
+                rehearsal.timed += usize::from(may_tell_time(&name) && find_time_taken(path).is_some());
+            }
+            Err(CleanError::Refused(why)) => rehearsal.refused.entry(why).or_default().push(name.into_owned()),
+            _ => {}
         }
     }
     rehearsal
-}
-
-/// The result of cleaning one file.
-#[derive(Debug)]
-pub(crate) enum Cleaning {
-    /// There is a copy. Its user should know these things about it.
-    #[cfg_attr(not(feature = "clean"), expect(dead_code, reason = "nothing is cleaned"))]
-    Done(Vec<String>),
-    /// There is none, for this reason.
-    Refused(String),
-}
-
-/// A choice among the sorts of traces.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sorts {
-    places: bool,
-    names: bool,
-}
-
-impl Sorts {
-    pub(crate) const ALL: Self = Self { places: true, names: true };
-
-    pub(crate) fn any(self) -> bool {
-        self.places || self.names
-    }
-
-    pub(crate) fn without(self, other: Self) -> Self {
-        Self { places: self.places && !other.places, names: self.names && !other.names }
-    }
-
-    /// Whether a file has traces of these sorts. Blocks on the disk.
-    pub(crate) fn are_in(self, path: &Path) -> bool {
-        self.any() && self.without(reader::find_sorts(path)) != self
-    }
-}
-
-/// Names the files of a folder as `name/path`. Without any, `path` is a single file.
-pub(crate) fn name_files(path: &Path, name: &str, files: impl IntoIterator<Item = (String, PathBuf)>) -> Names {
-    let names: Names = files.into_iter().map(|(inside, path)| (path, format!("{name}/{inside}"))).collect();
-    if names.is_empty() && !path.is_dir() { [(path.to_owned(), name.to_owned())].into() } else { names }
 }
 
 /// Lists the first few, and counts the others.

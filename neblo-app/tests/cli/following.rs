@@ -16,7 +16,7 @@ fn share(node: &Node, path: &Path) -> String {
 }
 
 #[test]
-fn a_busy_file_and_one_that_tells_a_place_hold_up_only_themselves() {
+fn a_busy_file_and_one_that_cannot_be_cleaned_hold_up_only_themselves() {
     let net = Net::with_config(3, 12, CONFIG);
     net.wait_ready(SOON);
     let (node, station) = (&net.nodes[1], net.path("station"));
@@ -24,7 +24,7 @@ fn a_busy_file_and_one_that_tells_a_place_hold_up_only_themselves() {
     fs::write(station.join("readme.txt"), "weather").unwrap();
     let link = share(node, &station);
     fs::write(station.join("report.txt"), "a storm").unwrap();
-    fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files/place.jpg"), station.join("mast.jpg"))
+    fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files/place.dng"), station.join("mast.dng"))
         .unwrap();
     let mut log = String::new();
     let note = std::thread::scope(|threads| {
@@ -36,7 +36,8 @@ fn a_busy_file_and_one_that_tells_a_place_hold_up_only_themselves() {
             node.run(&["list", "--json"]).json().iter().find_map(|it| it["note"].as_str().map(str::to_owned))
         })
     });
-    assert!(note.contains("writes to them: sensor.log") && note.contains("a place or a name: mast.jpg"), "{note}");
+    assert!(note.contains("writes to them: sensor.log"), "{note}");
+    assert!(node.run(&["list"]).stdout.contains("cannot clean them: mast.dng"));
     wait_until(SOON, "the new file is shared", || {
         let listed = net.nodes[2].run(&["list", &link, "--json"]).json();
         listed.iter().map(|it| &it["path"]).eq(["readme.txt", "report.txt"].iter()).then_some(())

@@ -57,7 +57,7 @@ fn one_photo_is_taken_from_a_folder(net: &Net, founder: &Node, guest: &Node) {
     for name in ["100%25.jpg", "coast & cliffs/Été (1).jpg", "coast & cliffs/2.jpg"] {
         write(&folder.join(name), name);
     }
-    let link = founder.publish(&folder, &[]);
+    let link = founder.publish(&folder, &["--dates"]);
     let listed = guest.run(&["list", &link, "--allow-weak", "--json"]).expect(0).json();
     let paths: Vec<_> = listed.iter().map(|file| file["path"].as_str().unwrap()).collect();
     assert_eq!(paths, ["100%25.jpg", "coast & cliffs/2.jpg", "coast & cliffs/Été (1).jpg"]);

@@ -238,7 +238,7 @@ fn folders_keep_dates_and_programs_and_leave_hidden_files_out(pair: &Pair) {
     }
     fs::set_permissions(source.join("run.sh"), Permissions::from_mode(0o755)).unwrap();
     fs::create_dir(source.join("drafts")).unwrap();
-    let link = pair.net.nodes[pair.publisher].publish(&source, &["--hidden"]);
+    let link = pair.net.nodes[pair.publisher].publish(&source, &["--hidden", "--dates"]);
     let folder = pair.net.path("tools");
     let got = pair.get(&folder, &[&link]).expect(0);
     let tool = folder.join("tool");

@@ -6,6 +6,9 @@ use std::ops::Range;
 use crate::MAX_BYTES;
 use crate::error::{DAMAGED, TOO_LARGE, refuse, require};
 
+/// Room that is reserved before a read. Most photos fit, and a hostile length costs no more.
+const RESERVED: u64 = 16 << 20;
+
 /// A file, or a part of one that is in memory.
 pub(crate) trait Source: Read + Seek {
     fn measure(&mut self) -> io::Result<u64> {
@@ -16,7 +19,7 @@ pub(crate) trait Source: Read + Seek {
     fn read_at(&mut self, start: u64, length: u64) -> io::Result<Vec<u8>> {
         require(length <= MAX_BYTES, TOO_LARGE)?;
         self.seek(SeekFrom::Start(start))?;
-        let mut bytes = Vec::with_capacity(length.min(1 << 16) as usize);
+        let mut bytes = Vec::with_capacity(length.min(RESERVED) as usize);
         self.take(length).read_to_end(&mut bytes)?;
         Ok(bytes)
     }

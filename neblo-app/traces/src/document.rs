@@ -9,6 +9,7 @@ pub(crate) mod opaque;
 pub(crate) mod pdf;
 pub(crate) mod rtf;
 pub(crate) mod svg;
+pub(crate) mod tar;
 mod xlsb;
 mod xml;
 pub(crate) mod zip;

@@ -9,11 +9,11 @@ pub(crate) const RAW: &str = "it is a raw photo";
 pub(crate) const UNKNOWN: &str = "it is of a kind that NEBLO cannot clean";
 pub(crate) const TOO_LARGE: &str = "the file is too large";
 
-/// The reason why [`write_cleaned`](crate::write_cleaned) wrote no copy.
+/// The reason why a file was not cleaned.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum CleanError {
-    /// A short reason for users, such as "it is signed". Nothing is left at `to`.
+    /// A short reason for users, such as "it is signed".
     Refused(String),
     /// Reading or writing failed.
     Io(io::Error),

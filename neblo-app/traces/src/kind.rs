@@ -5,7 +5,7 @@ use quick_xml::events::Event;
 
 use crate::bytes::{Fields, decode_text, is_among};
 use crate::error::{RAW, UNKNOWN};
-use crate::{media, text};
+use crate::{document, media, text};
 
 /// So many bytes decide. The root of an XML file may follow a long licence.
 pub(crate) const START: u64 = 16 << 10;
@@ -36,6 +36,7 @@ pub(crate) enum Kind {
     Wave,
     Zip,
     Gzip,
+    Tar,
     Pdf,
     Rtf,
     Html,
@@ -105,6 +106,8 @@ impl Kind {
         let is_any = |list: &[(usize, &[u8])]| list.iter().any(|(at, it)| start.has_at(*at, it));
         let is_text = text::is_text(start);
         match start {
+            // It begins with the name of its first file, which may look like any signature.
+            _ if document::tar::is_header(start) => Self::Tar,
             [b'%', b'P', b'D', b'F', b'-', ..] => Self::Pdf,
             // PostScript and FITS begin as text.
             _ if is_any(&[(0, b"%!PS"), (0, b"SIMPLE  =")]) => Self::Unread(UNKNOWN),

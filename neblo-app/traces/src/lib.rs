@@ -1,6 +1,6 @@
 //! Finds and removes what files tell about their owner: places, names, devices and dates.
 //!
-//! [`inspect`] looks at one file, and [`survey`] at many. [`write_cleaned`] writes a copy that has only what is needed to show the file.
+//! [`Options::clean`] describes a copy that has only what is needed to show a file, as a patch of the original. [`inspect`] only looks.
 //! Nothing is encoded again, so nothing loses quality.
 //!
 //! | kind of file | a cleaned copy keeps |
@@ -22,20 +22,23 @@ mod error;
 mod kind;
 mod media;
 mod metadata;
+mod output;
 mod picture;
+mod policy;
 mod scan;
 mod taken;
 mod text;
 mod traces;
 
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Cursor, Write};
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::io::{self, Read, Seek};
 
+use bytes::Source;
 pub use error::CleanError;
-use error::refuse;
+use kind::{Kind, START};
+use output::Output;
+pub use output::Recorder;
+use policy::Finding;
 use scan::Scan;
 pub use traces::Traces;
 
@@ -44,26 +47,15 @@ pub use traces::Traces;
 /// Films, sound, plain text and ZIP archives may be larger, since they are read piece by piece.
 pub const MAX_BYTES: u64 = 128 << 20;
 
-/// A file that tells something.
+/// What has become of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Finding {
-    /// The path that [`survey`] was given.
-    pub path: PathBuf,
-    /// Its place and authors.
-    pub traces: Traces,
-}
-
-/// The result of [`survey`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Survey {
-    /// The files that tell something, in the given order.
-    pub findings: Vec<Finding>,
-    /// Files that may tell more than was found: they are damaged, encrypted, too large or in a format that is not read.
-    pub unreadable: Vec<PathBuf>,
-    /// The number of files whose turn came after the deadline.
-    pub skipped: usize,
+pub enum Outcome {
+    /// It needs no cleaning.
+    Untouched,
+    /// It is a document that cannot be read to its end, such as an encrypted one. The rest tells nothing.
+    Unsearched,
+    /// The recorder has its cleaned copy.
+    Cleaned(Vec<Remark>),
 }
 
 /// Something that a user should know about a cleaned copy.
@@ -89,6 +81,7 @@ impl fmt::Display for Remark {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     keeps_time_taken: bool,
+    is_strict: bool,
 }
 
 impl Options {
@@ -99,57 +92,57 @@ impl Options {
         self
     }
 
-    /// Does the same as [`write_cleaned_with_remarks`], with these choices.
+    /// Cleans every file, or refuses it. Otherwise, only photos, films and the files that [reveal](reveals) something are cleaned.
+    #[must_use]
+    pub fn with_strictness(mut self, is_strict: bool) -> Self {
+        self.is_strict = is_strict;
+        self
+    }
+
+    /// Cleans a file if it needs that. Of a film, it reads little more than the tables. The same input always gives the same bytes.
+    ///
+    /// [Verify](Self::verify) the copy before anybody gets it.
     ///
     /// # Errors
     ///
-    /// As for [`write_cleaned`].
-    pub fn write_cleaned(self, from: &Path, to: &Path) -> Result<Vec<Remark>, CleanError> {
-        let mut original = open(from).map_err(CleanError::classify)?;
-        let mut copy = BufWriter::new(File::create_new(to).map_err(CleanError::Io)?);
-        let written = Scan::clean(&mut original, &mut copy, self).and_then(|remarks| copy.flush().map(|()| remarks));
-        drop(copy);
-        written.and_then(|remarks| Scan::verify(&mut open(to)?).map(|()| remarks)).map_err(|error| {
-            let _ = fs::remove_file(to);
-            CleanError::classify(error)
-        })
+    /// The file needs cleaning and cannot be cleaned, or reading or writing failed. What the recorder has is then of no use.
+    pub fn clean(self, file: &mut (impl Read + Seek), to: &mut dyn Recorder) -> Result<Outcome, CleanError> {
+        self.try_clean(file, to).map_err(CleanError::classify)
+    }
+
+    fn try_clean(self, file: &mut dyn Source, to: &mut dyn Recorder) -> io::Result<Outcome> {
+        if !self.is_strict && !policy::is_photo(Kind::detect(&file.read_at(0, START)?)) {
+            match policy::search(file)? {
+                Finding::Nothing | Finding::Song => return Ok(Outcome::Untouched),
+                Finding::Unsearched => return Ok(Outcome::Unsearched),
+                Finding::Traces | Finding::Picture => {}
+            }
+        }
+        Scan::clean(file, &mut Output::Patch(to), self).map(Outcome::Cleaned)
+    }
+
+    /// Inspects a cleaned copy, so that a mistake in cleaning ends in a refusal.
+    ///
+    /// # Errors
+    ///
+    /// The copy has traces, or cannot be read.
+    pub fn verify(self, copy: &mut (impl Read + Seek)) -> Result<(), CleanError> {
+        Scan::verify(copy, self).map_err(CleanError::classify)
     }
 }
 
 /// Returns when a photo or film was taken, in seconds since 1970. A time without a zone counts as UTC.
-pub fn find_time_taken(path: &Path) -> Option<i64> {
-    taken::read(&mut open(path).ok()?)
+pub fn find_time_taken(file: &mut (impl Read + Seek)) -> Option<i64> {
+    taken::read(file)
 }
 
-/// Tries to clean a file, and writes nothing. Of a film, it reads little more than the tables.
+/// Whether a file tells a place, a name or a camera. The artist of a song does not count.
 ///
 /// # Errors
 ///
-/// As for [`write_cleaned`]. That also inspects its copy, so it refuses a few more files.
-pub fn try_cleaning(path: &Path) -> Result<(), CleanError> {
-    open(path).and_then(|mut file| Scan::rehearse(&mut file)).map_err(CleanError::classify)
-}
-
-/// Inspects files until the deadline. It blocks, so async code calls it on a thread of its own.
-pub fn survey(paths: impl IntoIterator<Item = PathBuf>, deadline: Instant) -> Survey {
-    let mut survey = Survey::default();
-    for path in paths {
-        if Instant::now() >= deadline {
-            survey.skipped += 1;
-            continue;
-        }
-        let Ok((traces, failure)) = open(&path).map(|mut file| Scan::find(&mut file, Some(deadline))) else {
-            survey.unreadable.push(path);
-            continue;
-        };
-        if failure.is_some() {
-            survey.unreadable.push(path.clone());
-        }
-        if !traces.is_empty() {
-            survey.findings.push(Finding { path, traces });
-        }
-    }
-    survey
+/// The disk failed.
+pub fn reveals(file: &mut (impl Read + Seek)) -> io::Result<bool> {
+    Ok(policy::search(file)? == Finding::Traces)
 }
 
 /// Returns the traces of a file. A file of an unknown kind has none.
@@ -157,49 +150,10 @@ pub fn survey(paths: impl IntoIterator<Item = PathBuf>, deadline: Instant) -> Su
 /// # Errors
 ///
 /// The file cannot be read to its end, and the part that can be read has no traces.
-pub fn inspect(path: &Path) -> io::Result<Traces> {
-    match Scan::find(&mut open(path)?, None) {
-        (traces, Some(failure)) if traces.is_empty() => Err(failure),
-        (traces, _) => Ok(traces),
+pub fn inspect(file: &mut (impl Read + Seek)) -> io::Result<Traces> {
+    let Scan { traces, failure, .. } = Scan::search(file, Options::default().with_strictness(true));
+    match failure {
+        Some(failure) if traces.is_empty() => Err(failure),
+        _ => Ok(traces),
     }
-}
-
-/// Returns the bytes that [`write_cleaned`] would write.
-///
-/// # Errors
-///
-/// The file cannot be cleaned, or is larger than [`MAX_BYTES`].
-pub fn clean(path: &Path) -> io::Result<Vec<u8>> {
-    let mut cleaned = Vec::new();
-    Scan::clean(&mut Cursor::new(bytes::read_bounded(open(path)?, MAX_BYTES)?), &mut cleaned, Options::default())?;
-    Scan::verify(&mut Cursor::new(&cleaned))?;
-    Ok(cleaned)
-}
-
-/// Writes a cleaned copy of `from` to the new file `to`. Plain text and empty files are copied as they are.
-///
-/// The same input always gives the same bytes.
-///
-/// # Errors
-///
-/// The file cannot be cleaned, or reading or writing failed. No copy is left then. A file that was at `to` before stays as it is.
-pub fn write_cleaned(from: &Path, to: &Path) -> Result<(), CleanError> {
-    write_cleaned_with_remarks(from, to).map(drop)
-}
-
-/// Does the same as [`write_cleaned`], and returns what a user should know about the copy.
-///
-/// # Errors
-///
-/// As for [`write_cleaned`].
-pub fn write_cleaned_with_remarks(from: &Path, to: &Path) -> Result<Vec<Remark>, CleanError> {
-    Options::default().write_cleaned(from, to)
-}
-
-/// Opens a regular file. Opening a pipe would wait for its writer.
-fn open(path: &Path) -> io::Result<BufReader<File>> {
-    if !path.metadata()?.is_file() {
-        return Err(refuse("it is no regular file"));
-    }
-    File::open(path).map(BufReader::new)
 }

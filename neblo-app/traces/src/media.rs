@@ -9,5 +9,5 @@ pub(crate) mod mp4;
 pub(crate) mod ogg;
 mod samples;
 pub(crate) mod sound;
-mod tags;
+pub(crate) mod tags;
 pub(crate) mod wave;

@@ -3,20 +3,20 @@
 //! Each format has one function, `scrub`. It keeps the parts that are known to be needed, and drops all others.
 //! It notes the traces that it recognises in them. So one function serves both the warning and the copy.
 
-use std::io::{self, Cursor, Read, Write};
+use std::io::{self, Cursor, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Instant;
 
 use crate::bytes::{Source, read_bounded};
 use crate::error::{CleanError, TOO_LARGE, UNKNOWN, refuse, require};
 use crate::kind::{Kind, START};
-use crate::{MAX_BYTES, Options, Remark, Traces, document, media, metadata, picture, text};
+use crate::output::Output;
+use crate::{MAX_BYTES, Options, Remark, Traces, document, media, metadata, picture, policy, text};
 
 /// Levels of files within files. A photo in a table in a letter in an archive needs 3, and each object around one of them 1 more.
 const MAX_DEPTH: usize = 8;
 /// A file may unpack to `MAX_BYTES`, and to this many times its size on top. A small archive can unpack to terabytes.
 const MAX_GROWTH: u64 = 20;
-/// So many bytes at the start of a format that is not read are searched for Exif and XMP.
+/// So many bytes at each end of a file that is not read are searched for metadata.
 const UNREAD_WINDOW: u64 = 1 << 20;
 
 #[derive(Default)]
@@ -24,47 +24,39 @@ pub(crate) struct Scan {
     pub(crate) traces: Traces,
     /// Whether the cleaned bytes are wanted. If not, formats skip the work that finds nothing.
     pub(crate) is_cleaning: bool,
-    /// Whether only the refusal is wanted.
-    pub(crate) is_rehearsal: bool,
+    /// Whether a file in the format of MP4 has more than sound.
+    pub(crate) has_picture: bool,
     options: Options,
     remarks: Vec<Remark>,
     depth: usize,
     /// The bytes that may still be unpacked.
     budget: u64,
-    deadline: Option<Instant>,
     /// The first reason why the file cannot be cleaned.
     refusal: Option<io::Error>,
     /// The first reason why a part of the file was not searched.
-    failure: Option<io::Error>,
+    pub(crate) failure: Option<io::Error>,
 }
 
 impl Scan {
-    /// Returns the traces of a file, and the reason if there may be more.
-    pub(crate) fn find(from: &mut dyn Source, deadline: Option<Instant>) -> (Traces, Option<io::Error>) {
-        let scan = Self { deadline, ..Self::default() }.run(from, &mut io::sink());
-        (scan.traces, scan.failure)
+    /// Collects the traces of a file. A `failure` says that there may be more.
+    pub(crate) fn search(from: &mut dyn Source, options: Options) -> Self {
+        Self { options, ..Self::default() }.run(from, &mut Output::Bytes(&mut io::sink()))
     }
 
     /// Writes a cleaned copy. After an error, what was written is of no use.
-    pub(crate) fn clean(from: &mut dyn Source, to: &mut dyn Write, options: Options) -> io::Result<Vec<Remark>> {
+    pub(crate) fn clean(from: &mut dyn Source, to: &mut Output<'_>, options: Options) -> io::Result<Vec<Remark>> {
         let scan = Self { is_cleaning: true, options, ..Self::default() }.run(from, to);
         scan.refusal.or(scan.failure).map_or(Ok(scan.remarks), Err)
     }
 
-    /// Fails if cleaning would.
-    pub(crate) fn rehearse(from: &mut dyn Source) -> io::Result<()> {
-        let scan = Self { is_cleaning: true, is_rehearsal: true, ..Self::default() }.run(from, &mut io::sink());
-        scan.refusal.or(scan.failure).map_or(Ok(()), Err)
-    }
-
     /// Inspects a cleaned copy, so that a mistake of ours ends in a refusal.
-    pub(crate) fn verify(copy: &mut dyn Source) -> io::Result<()> {
-        let scan = Self::default().run(copy, &mut io::sink());
+    pub(crate) fn verify(copy: &mut dyn Source, options: Options) -> io::Result<()> {
+        let scan = Self::search(copy, options);
         require(scan.traces.is_empty(), "it has traces that cannot be removed")?;
         scan.refusal.or(scan.failure).map_or(Ok(()), Err)
     }
 
-    fn run(mut self, from: &mut dyn Source, to: &mut dyn Write) -> Self {
+    fn run(mut self, from: &mut dyn Source, to: &mut Output<'_>) -> Self {
         self.budget = from.measure().unwrap_or(0).saturating_mul(MAX_GROWTH).saturating_add(MAX_BYTES);
         // People publish files that strangers wrote. A library that panics on one must not end the program.
         let result = catch_unwind(AssertUnwindSafe(|| self.scrub(from, to)));
@@ -74,7 +66,7 @@ impl Scan {
         self
     }
 
-    fn scrub(&mut self, from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+    fn scrub(&mut self, from: &mut dyn Source, to: &mut Output<'_>) -> io::Result<()> {
         let scrub = match Kind::detect(&from.read_at(0, START)?) {
             Kind::Jpeg => picture::jpeg::scrub,
             Kind::Png => picture::png::scrub,
@@ -97,8 +89,9 @@ impl Scan {
             Kind::Ogg => return media::ogg::scrub(from, to, self),
             Kind::Wave => return media::wave::scrub(from, to, self),
             Kind::Zip => return document::zip::scrub(from, to, self),
+            Kind::Tar => return document::tar::search(from, self),
             Kind::Text | Kind::BareJxl if !self.is_cleaning => return Ok(()),
-            Kind::Text => return text::copy(from, to),
+            Kind::Text => return text::check(from).and_then(|()| copy_whole(from, to)),
             Kind::BareJxl => return copy_whole(from, to),
             // A font names its designer, not the author of the document.
             Kind::Font if self.is_embedded() => return copy_whole(from, to),
@@ -117,18 +110,40 @@ impl Scan {
                 return Ok(());
             }
             Kind::Unread(why) => {
-                metadata::search(&from.read_at(0, UNREAD_WINDOW)?, &mut self.traces);
+                self.search_ends(from)?;
                 return Err(refuse(why));
             }
         };
         let size = from.measure()?;
-        to.write_all(&scrub(from.read_at(0, size)?, self)?)
+        if size > MAX_BYTES {
+            self.search_ends(from)?;
+        }
+        let cleaned = scrub(from.read_at(0, size)?, self)?;
+        if self.is_cleaning || self.is_embedded() { to.replace(from, 0..size, &cleaned) } else { Ok(()) }
+    }
+
+    /// Searches a file that is not read where most formats have their metadata.
+    fn search_ends(&mut self, from: &mut dyn Source) -> io::Result<()> {
+        let is_matroska = from.read_at(0, 4)? == b"\x1a\x45\xdf\xa3";
+        for start in [0, from.measure()?.saturating_sub(UNREAD_WINDOW)] {
+            let bytes = from.read_at(start, UNREAD_WINDOW)?;
+            metadata::search(&bytes, &mut self.traces);
+            if is_matroska {
+                media::tags::note_matroska(&bytes, &mut self.traces);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a file in an archive stays as it is.
+    pub(crate) fn spares(&self, bytes: &[u8]) -> bool {
+        !self.options.is_strict && policy::is_song(bytes)
     }
 
     /// Cleans a file within this one. If that fails, the search goes on, and the whole is refused at its end.
     pub(crate) fn scrub_embedded(&mut self, bytes: &[u8]) -> Vec<u8> {
         let mut cleaned = Vec::new();
-        self.descend(|scan| scan.scrub(&mut Cursor::new(bytes), &mut cleaned));
+        self.descend(|scan| scan.scrub(&mut Cursor::new(bytes), &mut Output::Bytes(&mut cleaned)));
         cleaned
     }
 
@@ -188,10 +203,10 @@ impl Scan {
         }
     }
 
-    /// Fails if more work is of no use: the time is up, or there will be no copy.
+    /// Fails if more work is of no use: there will be no copy.
     pub(crate) fn go_on(&self) -> io::Result<()> {
         let is_lost = self.is_cleaning && (self.refusal.is_some() || self.failure.is_some());
-        require(!is_lost && self.deadline.is_none_or(|it| Instant::now() < it), "it takes too long to read")
+        require(!is_lost, UNKNOWN)
     }
 
     /// The most bytes that the next part may unpack to.
@@ -215,7 +230,7 @@ impl Scan {
     }
 }
 
-fn copy_whole(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+fn copy_whole(from: &mut dyn Source, to: &mut Output<'_>) -> io::Result<()> {
     let size = from.measure()?;
-    from.copy_range(0..size, to)
+    to.keep(from, 0..size)
 }

@@ -1,7 +1,6 @@
 //! The time at which a photo or film was taken.
 
-use std::fs::File;
-use std::io::{BufReader, Seek};
+use std::io::BufReader;
 
 use exif::{DateTime, In, Tag, Value};
 use time::{Date, Month};
@@ -14,13 +13,13 @@ const FILM_EPOCH: i64 = 2_082_844_800;
 /// A film's header is among its first boxes, and first within its own.
 const MAX_BOXES: usize = 16;
 
-pub(crate) fn read(file: &mut BufReader<File>) -> Option<i64> {
+pub(crate) fn read(file: &mut dyn Source) -> Option<i64> {
     read_film(file).or_else(|| read_photo(file))
 }
 
-fn read_photo(file: &mut BufReader<File>) -> Option<i64> {
+fn read_photo(file: &mut dyn Source) -> Option<i64> {
     file.rewind().ok()?;
-    let read = exif::Reader::new().continue_on_error(true).read_from_container(file);
+    let read = exif::Reader::new().continue_on_error(true).read_from_container(&mut BufReader::new(file));
     let exif = read.or_else(|error| error.distill_partial_result(|_| {})).ok()?;
     let read_text = |tag| match &exif.get_field(tag, In::PRIMARY)?.value {
         Value::Ascii(texts) => texts.first(),

@@ -1,6 +1,6 @@
 //! Plain text, which needs no cleaning.
 
-use std::io::{self, Write};
+use std::io;
 
 use crate::bytes::{Source, decode_utf16};
 use crate::error::{UNKNOWN, require};
@@ -19,14 +19,13 @@ fn continues_text(start: &[u8], piece: &[u8]) -> bool {
     }
 }
 
-/// Copies a file that is text to its end. Some formats only begin with text.
-pub(crate) fn copy(from: &mut dyn Source, to: &mut dyn Write) -> io::Result<()> {
+/// Checks that a file is text to its end. Some formats only begin with text.
+pub(crate) fn check(from: &mut dyn Source) -> io::Result<()> {
     const PIECE: u64 = 1 << 20;
     let start = from.read_at(0, 2)?;
     for at in (0..from.measure()?).step_by(PIECE as usize) {
         let piece = from.read_at(at, PIECE)?;
         require(continues_text(&start, &piece), UNKNOWN)?;
-        to.write_all(&piece)?;
     }
     Ok(())
 }

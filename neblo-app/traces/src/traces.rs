@@ -23,6 +23,8 @@ const PLACEHOLDERS: &str = "author,autor,auteur,anonymous,unknown,unknown author
 pub struct Traces {
     /// Whether it tells where a photo or film was taken.
     pub place: bool,
+    /// Whether it names a camera or phone, by its model or serial number.
+    pub device: bool,
     /// Up to 8 names of up to 60 characters, login names among them. A stranger may have written them, so show them as text.
     pub authors: Vec<String>,
 }
@@ -30,7 +32,7 @@ pub struct Traces {
 impl Traces {
     /// Whether the file tells nothing.
     pub fn is_empty(&self) -> bool {
-        !self.place && self.authors.is_empty()
+        !self.place && !self.device && self.authors.is_empty()
     }
 
     pub(crate) fn add_author(&mut self, name: &str) {
@@ -54,6 +56,7 @@ impl Traces {
             // A device that knows no place writes zeros.
             Field::Coordinates => self.place |= text.contains(|it| matches!(it, '1'..='9')),
             Field::Place => self.place |= is_name(text.trim()),
+            Field::Device => self.device |= text.contains(char::is_alphanumeric),
         }
     }
 }
@@ -66,6 +69,7 @@ pub(crate) enum Field {
     Coordinates,
     /// The name of a town, or an address.
     Place,
+    Device,
 }
 
 pub(crate) fn is_name(text: &str) -> bool {

@@ -80,7 +80,7 @@ async function copy(draft) {
 function readChoices(draft) {
   const earlier = findEarlier(draft);
   const usual = {
-    clean: draft.preview.traces || Boolean(earlier?.is_cleaned),
+    clean: true,
     keepTime: Boolean(earlier?.keeps_time),
     // Only the user's own choice removes files that friends can see.
     add: !draft.path && draft.isFolder,
@@ -100,8 +100,8 @@ function publish(draft) {
   const { clean, keepTime, add, follow, unlisted, copies, later } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
   // Only a switch that the user has seen and changed ends an earlier choice for privacy.
-  const endings = findEarlier(draft) && { no_clean: draft.chosen.clean === false, listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
-  const options = { path, name: name.trim(), unlisted, follow, clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
+  const endings = findEarlier(draft) && { listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
+  const options = { path, name: name.trim(), unlisted, follow, no_clean: !clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
   if (later || 'later' in draft.chosen) options.later = later;
   if (clean && (findEarlier(draft) || 'keepTime' in draft.chosen)) options.keep_time = keepTime;
   return act(draft.place, async () => {
@@ -112,8 +112,7 @@ function publish(draft) {
       for await (const { event, message, done, total } of stream(path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
         // There is one for each file. The next poll draws it.
         if (event === 'hashing') Object.assign(draft, { done, total });
-        // The row of the publication lists the files that its cleaned copy lacks.
-        if (event === 'warning' && !preview.warnings.includes(message) && !/^(weak anonymity|left out of the copy)/.test(message)) notes.push(message);
+        if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
       }
     });
     drafts = drafts.filter(it => it !== draft);
@@ -134,13 +133,12 @@ addEventListener('pagehide', () => drafts.forEach(discard));
 /** The node's warnings end with options of the commands. */
 const warn = warning => h('p.warning', {}, formatSentence(warning.replace(/[;\n][^;]*( --[a-z]|neblo [a-z]).*$/s, '')));
 
-function describeWarning(warning, isCleaned) {
-  // A file that cannot be searched cannot be cleaned either, and the list names it.
-  if (isCleaned && warning.startsWith('cannot look for places')) return null;
-  return isCleaned && warning.startsWith('others can see') ? h('p.note', {}, words.removed(warning)) : warn(warning);
+/** Names the shared files that tell a place, a name or a camera. */
+export function revealsNote({ reveals }) {
+  return reveals && h('p.warning', {}, words.reveals(reveals.examples, reveals.files - reveals.examples.length));
 }
 
-/** Names each file that a cleaned copy lacks. */
+/** Names each file that is held back. */
 export function leftOutList(byReason, describe, open) {
   const all = Object.entries(byReason ?? {});
   return all.length > 0 && h('details.warning', { class: 'left-out', open },
@@ -154,7 +152,7 @@ function switches(draft) {
     toggle(words.choices[name], note, choices[name], to => (draft.chosen[name] = to), { disabled: isFixed || isRunning(draft.place) });
   return h('div.toggles', {},
     earlier && !draft.path && choice('add', choices.add ? words.adds : words.removesEarlier(formatSize(earlier.size))),
-    (draft.preview.traces || earlier?.is_cleaned) && choice('clean', draft.path ? words.cleanInPlace(formatSize(draft.preview.size)) : words.clean),
+    (draft.preview.traces || draft.preview.untried > 0) && choice('clean', choices.clean ? words.clean : words.uncleaned),
     choices.clean && (draft.preview.timed > 0 || draft.preview.untried > 0 || earlier?.keeps_time) && choice('keepTime', choices.keepTime ? words.keepsTime : words.losesTime(draft.preview.timed)),
     draft.path && choice('follow', words.follow, choices.unlisted || earlier?.follow),
     (state.status.keepers > 0 || state.status.is_keeper || earlier?.later) && choice('later', words.later, earlier && !earlier.later),
@@ -185,7 +183,7 @@ function draftRow(draft) {
     ],
     below: [
       isRunning(place) && h('progress', { max: Math.max(1, total), value: done > 0 && done < total ? done : null, 'aria-label': name }),
-      preview?.warnings.map(warning => describeWarning(warning, isCleaned)),
+      preview?.warnings.map(warn),
       isCleaned && leftOutList(preview.left_out, words.willLeaveOut, true),
       isCleaned && preview.untried > 0 && h('p.warning', {}, words.untried(preview.untried)),
       preview && findEarlier(draft) && !readChoices(draft).add && h('p.warning', {}, words.replaces),

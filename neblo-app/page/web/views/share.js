@@ -9,7 +9,7 @@ import { texts } from '../texts.js';
 import { askFirst, button, facts, fileName, heading, icon, linkTools, problemAt, row } from '../widgets.js';
 import { choosePath } from './chooser.js';
 import { servicesSection } from './services.js';
-import { addDrafts, draftsSection, leftOutList } from './drafts.js';
+import { addDrafts, draftsSection, leftOutList, revealsNote } from './drafts.js';
 
 const words = texts.share;
 const MOODS = { offered: 'good', changed: 'warn', missing: 'danger' };
@@ -59,7 +59,7 @@ function publicationRow(publication) {
     details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, publication.appears_at && stage === 'offered' ? words.appears(new Date(publication.appears_at * 1000)) : words.stages[stage]), publication.follow && words.follows,
       publication.unlisted && words.unlisted, publication.is_cleaned && words.cleaned, publication.keeps_time && words.withTime, state.status.keepers > 0 && words.copies(copies), keptUntil && words.keptUntil(formatDate(keptUntil))),
     actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button, stopNow?.button],
-    below: [why && h('p.note', {}, why), leftOutList(publication.left_out, words.leftOut), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, stopNow?.panel, problemAt(place)],
+    below: [why && h('p.note', {}, why), revealsNote(publication), leftOutList(publication.left_out, words.leftOut), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, stopNow?.panel, problemAt(place)],
   });
 }
 

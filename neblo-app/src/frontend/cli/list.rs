@@ -18,7 +18,9 @@ use crate::{
         units::{describe_day, describe_moment, human},
     },
     frontend::api::{Exposed, FolderListing, ListedPublication, PublicationState, Status},
+    model::Revealing,
     problem::{Problem, quote},
+    storage::traces::{describe_refused, list_examples},
 };
 
 /// The list warns this many days before keepers stop serving a publication.
@@ -96,6 +98,14 @@ pub(super) async fn list_folder(env: &Env, text: &str, allow_weak: bool) -> Resu
     Ok(())
 }
 
+fn describe_revealing(Revealing { files, examples }: &Revealing) -> String {
+    let names = list_examples(examples).unwrap_or_default();
+    match files.saturating_sub(examples.len()) {
+        0 => format!("reveals places, names or cameras in {names}"),
+        more => format!("reveals places, names or cameras in {names} and {more} more"),
+    }
+}
+
 /// Lists what this node shares.
 async fn list_own(env: &Env) -> Result<(), Problem> {
     let client = env.client()?;
@@ -113,7 +123,7 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
     for publication in &publications {
         env.out.data(
             publication,
-            |ListedPublication { publication: it, follow, unlisted, original, note, copies, kept_until, .. }| {
+            |ListedPublication { publication: it, follow, unlisted, note, copies, kept_until, .. }| {
                 let state = match it.state {
                     PublicationState::Offered => "offered",
                     PublicationState::Announcing => "announcing",
@@ -133,9 +143,13 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                     )
                 });
                 let waiting = publication.appears_at.map(|batch| format!("appears on {}", describe_moment(batch)));
+                let revealing = publication.reveals.as_ref().map(describe_revealing);
+                let held_back: Vec<_> = describe_refused(&it.left_out).collect();
                 let reasons: String = reason
                     .into_iter()
                     .chain(note.as_deref())
+                    .chain(revealing.as_deref())
+                    .chain(held_back.iter().map(String::as_str))
                     .chain(ending.as_deref())
                     .chain(waiting.as_deref())
                     .map(|line| format!("\n  {line}"))
@@ -152,7 +166,8 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                     (*follow, "new versions too"),
                     (*unlisted, "unlisted"),
                     (publication.later, "later"),
-                    (original.is_some(), "cleaned"),
+                    (it.is_cleaned, "cleaned"),
+                    (publication.tells_dates, "with dates"),
                     (has_keepers, &copies),
                 ];
                 let marks: Vec<_> = marks.into_iter().filter(|(holds, _)| *holds).map(|(_, mark)| mark).collect();
@@ -167,6 +182,10 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                 )
             },
         );
+    }
+    if publications.iter().any(|it| it.reveals.is_some()) {
+        let (unpublish, publish) = (env.write_command("unpublish LINK"), env.write_command("publish PATH"));
+        env.out.say(format_args!("to stop revealing that: {unpublish}; then, for a cleaned version: {publish}"));
     }
     if changed > 0 {
         let command = env.write_command("publish --changed");

@@ -2,7 +2,6 @@
 
 mod kept;
 mod later;
-mod traces;
 mod versions;
 
 use std::collections::BTreeSet;
@@ -15,7 +14,6 @@ use clap::Args;
 use neblo_platform::paths::{is_pipe, is_process_path};
 use tokio::io::AsyncRead;
 
-use self::traces::ask_about_traces;
 use super::{
     Env, absolute,
     batch::Batch,
@@ -30,8 +28,9 @@ use crate::{
         },
         progress_bar::create_bar,
     },
-    problem::Problem,
-    storage::traces::list_examples,
+    model::write_hint,
+    problem::{Code, NextStep, Problem},
+    storage::traces::{describe_refused, list_examples},
 };
 
 /// Publish files and folders, and print their links
@@ -45,7 +44,7 @@ Examples:
   neblo publish holiday.mp4 --name 'Holiday 2026.mp4' --tag year=2026
   neblo publish photos/ notes.txt --json
   neblo publish photos/ --follow       share new photos and changes too
-  neblo publish photos/ --clean        without places and names of authors
+  neblo publish photos/ --keep-time    with the time at which they were taken
   neblo publish letter.pdf --unlisted  only for those who get the link
   neblo publish film.mkv --wait-kept   until a keeper has a copy
   neblo publish photos/ --later        with the next batch, via a keeper
@@ -56,12 +55,14 @@ The node leaves out keys, passwords, and folders where programs keep them. To
 publish them too, add --secrets. To publish hidden files in folders, add
 --hidden.
 
-It warns of places and names in photos, films and documents. With --follow,
-later files stay out if they tell a sort of thing that it has not warned of.
+Friends get photos, films and documents without places, names, cameras and
+dates. Your own files stay as they are. A file that reveals something and cannot
+be cleaned is held back, and the command ends as partly done (exit code 7).
 
---unlisted, --clean, --keep-time, --no-dates, --no-copies and --later hold for
-each new version of a path, until you add --listed, --no-clean, --no-keep-time,
---dates, --copies or --now, or unpublish it.")]
+--unlisted, --clean, --keep-time, --no-copies and --later hold for each new
+version of a path, until you add --listed, --no-clean, --no-keep-time, --copies
+or --now, or unpublish it. --no-clean and --dates hold only for the versions of
+--follow and --changed.")]
 pub(super) struct Publish {
     /// Files and folders, or - for standard input
     #[arg(required_unless_present = "changed", value_name = "PATH")]
@@ -82,25 +83,25 @@ pub(super) struct Publish {
     #[arg(long, conflicts_with = "unlisted")]
     listed: bool,
     /// Share the new versions of everything that you share and that has changed
-    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "no_keep_time", "dates", "moved", "no_copies", "copies", "later", "now"])]
+    #[arg(long, conflicts_with_all = ["paths", "name", "tags", "follow", "hidden", "secrets", "clean", "no_dates", "unlisted", "listed", "no_clean", "keep_time", "no_keep_time", "dates", "moved", "no_copies", "copies", "later", "now"])]
     changed: bool,
-    /// Publish a copy without places, names, devices and dates of making; what cannot be cleaned is left out
+    /// Clean every file, songs too, and hold back all that NEBLO cannot clean, such as MKV and programs
     #[arg(long)]
     clean: bool,
-    /// With --clean, keep when photos and films were taken, and the time zone
-    #[arg(long, requires = "clean")]
+    /// Keep when photos and films were taken, and the time zone
+    #[arg(long, conflicts_with = "no_clean")]
     keep_time: bool,
     /// Remove that again, after --keep-time
     #[arg(long, conflicts_with = "keep_time")]
     no_keep_time: bool,
-    /// Publish your own files again, after --clean
+    /// Publish the files as they are, with their places, names and cameras
     #[arg(long, conflicts_with = "clean")]
     no_clean: bool,
-    /// Do not tell on which days the files were last changed; dates inside a file stay
-    #[arg(long)]
+    /// Do not tell on which days the files were last changed (the default)
+    #[arg(long, hide = true)]
     no_dates: bool,
-    /// Tell these days again, after --no-dates or --clean
-    #[arg(long, conflicts_with_all = ["no_dates", "clean"])]
+    /// Tell on which days the files were last changed
+    #[arg(long, conflicts_with = "no_dates")]
     dates: bool,
     /// Do not let keepers hold a copy; friends can then fetch it only while you are online
     #[arg(long)]
@@ -160,33 +161,37 @@ impl Publish {
         if self.unlisted {
             check_unlisted(&client).await?;
         }
-        let mut links = Vec::new();
+        let mut done = Vec::new();
         let published = match self.changed {
-            true => self.publish_changed(env, &client, &mut links).await,
-            false => self.publish_all(env, &client, &mut links).await,
+            true => self.publish_changed(env, &client, &mut done).await,
+            false => self.publish_all(env, &client, &mut done).await,
         };
+        if env.out.interactive() && done.iter().any(|it| it.is_cleaned) {
+            env.out.say("note: others get your files without places, names and cameras; your own stay as they are");
+        }
+        let links: Vec<_> = done.iter().map(|it| it.link.clone()).collect();
         if !links.is_empty() && (self.later || has_any_for_later(&client).await) {
             later::report_batch(env, &client, &links).await?;
         }
         if self.wait_kept && !links.is_empty() {
             kept::wait_until_kept(env, &client, &links).await?;
         }
-        published
+        published.and_then(|()| check_whole(&done))
     }
 
-    /// Publishes all paths, and adds their links to `links`.
-    async fn publish_all(&self, env: &Env, client: &Client, links: &mut Vec<String>) -> Result<(), Problem> {
+    /// Publishes all paths, and adds them to `done`.
+    async fn publish_all(&self, env: &Env, client: &Client, done: &mut Vec<Publication>) -> Result<(), Problem> {
         let mut warned = BTreeSet::new();
         let mut batch = Batch::new(env.out, self.paths.len());
         for path in &self.paths {
-            let published = self.publish(env, client, path, &mut warned).await.map(|link| links.push(link));
+            let published = self.publish(env, client, path, &mut warned).await.map(|it| done.push(it));
             batch.record(path.display(), published)?;
         }
         batch.finish("published", "see the messages above, then publish the others")
     }
 
     /// Publishes all that has changed, as it is now.
-    async fn publish_changed(&self, env: &Env, client: &Client, links: &mut Vec<String>) -> Result<(), Problem> {
+    async fn publish_changed(&self, env: &Env, client: &Client, done: &mut Vec<Publication>) -> Result<(), Problem> {
         let warned = &mut BTreeSet::new();
         // The node looks into folders only every few minutes.
         let checking = client.post::<()>("/v1/publications/check", &());
@@ -209,8 +214,8 @@ impl Publish {
                 ..PublishRequest::default()
             };
             let published = async {
-                let events = start(env, client, options, warned).await?;
-                show(env, events, warned).await.inspect(|it| print(env, it)).map(|it| links.push(it.link))
+                let events = client.lines("/v1/publish", &options).await?;
+                show(env, events, warned).await.inspect(|it| print(env, it)).map(|it| done.push(it))
             };
             batch.record(listed.source_path(), published.await)?;
         }
@@ -223,41 +228,29 @@ impl Publish {
         client: &Client,
         path: &Path,
         warned: &mut BTreeSet<String>,
-    ) -> Result<String, Problem> {
+    ) -> Result<Publication, Problem> {
         let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
         let Self { no_copies, copies, unlisted, .. } = *self;
-        let later = (self.later || self.now).then_some(self.later);
-        let (name, tags) = (self.name.clone(), self.tags.clone());
+        let options = PublishRequest {
+            name: self.name.clone(),
+            tags: self.tags.clone(),
+            allow_weak,
+            hidden,
+            secrets,
+            clean,
+            no_clean,
+            keep_time: (self.keep_time || self.no_keep_time).then_some(self.keep_time),
+            no_dates,
+            dates,
+            no_copies,
+            unlisted,
+            later: (self.later || self.now).then_some(self.later),
+            ..PublishRequest::default()
+        };
         let events = match open(path).await? {
             Source::InPlace(path, file) => {
-                let options = PublishRequest {
-                    path,
-                    name,
-                    tags,
-                    allow_weak,
-                    hidden,
-                    secrets,
-                    file: Some(file),
-                    follow,
-                    clean,
-                    no_clean,
-                    keep_time: (self.keep_time || self.no_keep_time).then_some(self.keep_time),
-                    no_dates,
-                    dates,
-                    no_copies,
-                    copies,
-                    listed,
-                    unlisted,
-                    later,
-                    moved,
-                    ..PublishRequest::default()
-                };
-                start(env, client, options, warned).await?
-            }
-            Source::Stream(_) if self.clean => {
-                return Err(
-                    Problem::usage(format!("{} cannot be cleaned", path.display())).hint("name a file or folder")
-                );
+                let options = PublishRequest { path, file: Some(file), follow, copies, listed, moved, ..options };
+                client.lines("/v1/publish", &options).await?
             }
             Source::Stream(_) if self.follow => {
                 return Err(Problem::usage(format!("{} cannot change later", path.display()))
@@ -265,46 +258,33 @@ impl Publish {
             }
             Source::Stream(input) => {
                 let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
-                let name = name.or(own_name.map(|name| name.to_string_lossy().into_owned()));
-                let options = PublishRequest {
-                    name,
-                    tags,
-                    allow_weak,
-                    hidden,
-                    secrets,
-                    no_copies,
-                    no_dates,
-                    unlisted,
-                    later,
-                    ..PublishRequest::default()
-                };
-                client.publish_bytes(&options, input).await?
+                let name = self.name.clone().or(own_name.map(|name| name.to_string_lossy().into_owned()));
+                client.publish_bytes(&PublishRequest { name, ..options }, input).await?
             }
         };
         let publication = show(env, events, warned).await?;
         let listed: Vec<ListedPublication> =
             if self.follow { client.get("/v1/publications").await? } else { Vec::new() };
-        let link = publication.link.clone();
-        match listed.into_iter().find(|it| it.publication.link == link) {
-            Some(listed) => env.out.data(&ListedPublication { publication, ..listed }, |it| it.share_link.clone()),
+        match listed.into_iter().find(|it| it.publication.link == publication.link) {
+            Some(listed) => {
+                let listed = ListedPublication { publication: publication.clone(), ..listed };
+                env.out.data(&listed, |it| it.share_link.clone());
+            }
             None => print(env, &publication),
         }
-        Ok(link)
+        Ok(publication)
     }
 }
 
-/// Asks about traces, and lets the node publish a file or folder.
-async fn start(
-    env: &Env,
-    client: &Client,
-    mut options: PublishRequest,
-    warned: &mut BTreeSet<String>,
-) -> Result<Lines<PublishEvent>, Problem> {
-    if options.clean {
-        traces::warn_of_lost_time(env, client, &options).await?;
-    }
-    options.clean = options.clean || ask_about_traces(env, client, &options, warned).await?;
-    client.lines("/v1/publish", &options).await
+/// Fails if the node has held any file back.
+fn check_whole(published: &[Publication]) -> Result<(), Problem> {
+    let files = match published.iter().flat_map(|it| it.left_out.values()).map(Vec::len).sum() {
+        0usize => return Ok(()),
+        1 => "one file is".to_owned(),
+        count => format!("{count} files are"),
+    };
+    Err(Problem::new(Code::Partial, format!("partly done: {files} held back"))
+        .hint(write_hint(&NextStep::PublishUncleaned, "")))
 }
 
 /// Returns whether an earlier choice may have sent a new version to a batch.
@@ -401,6 +381,9 @@ async fn show(
         }
     };
     bar.finish_and_clear();
+    if let Ok(Publication { name, left_out, .. }) = &shown {
+        describe_refused(left_out).for_each(|sentence| env.out.say(format_args!("warning: {name}: {sentence}")));
+    }
     shown
 }
 

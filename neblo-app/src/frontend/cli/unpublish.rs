@@ -198,6 +198,8 @@ mod tests {
             state: PublicationState::Offered,
             reason: None,
             expiry_day: 0,
+            is_cleaned: false,
+            left_out: Default::default(),
         }
     }
 

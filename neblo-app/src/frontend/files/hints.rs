@@ -36,6 +36,7 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             NextStep::UseNewPath { .. } => "call `Files::get` with the folder's new path".into(),
             NextStep::CancelFirst { id } => format!("wait for it, or call `Service::cancel_transfer({id})`"),
             NextStep::FreeDiskLimit => "wait for other downloads, or raise limits.disk in neblo.toml".into(),
+            NextStep::PublishUncleaned => "to share such files as they are, use `Options::with_cleaning`".into(),
             NextStep::PublishCopy { first, .. } => return first.clone(),
             _ => return None,
         })

@@ -51,6 +51,8 @@ pub struct Options {
     allow_open: bool,
     allow_weak: bool,
     ask_leaders: bool,
+    cleans: bool,
+    tells_dates: bool,
     deadline: Duration,
     randomness: Randomness,
 }
@@ -67,6 +69,8 @@ impl Options {
             allow_open: false,
             allow_weak: false,
             ask_leaders: false,
+            cleans: true,
+            tells_dates: false,
             deadline: DEADLINE,
             randomness: Randomness::System,
         }
@@ -117,6 +121,20 @@ impl Options {
     #[must_use]
     pub fn with_asking_leaders(mut self, allow: bool) -> Self {
         self.ask_leaders = allow;
+        self
+    }
+
+    /// Sets whether published photos, films and documents lose their places, names and cameras. Default: yes.
+    #[must_use]
+    pub fn with_cleaning(mut self, cleans: bool) -> Self {
+        self.cleans = cleans;
+        self
+    }
+
+    /// Lets others learn on which days published files were last changed. Default: no.
+    #[must_use]
+    pub fn with_dates(mut self, tells: bool) -> Self {
+        self.tells_dates = tells;
         self
     }
 
@@ -201,7 +219,15 @@ impl Options {
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);
         let handle = handle.with_asking_leaders(self.ask_leaders);
-        Ok(Files { node, handle, allow_weak: self.allow_weak, ask_leaders: self.ask_leaders, deadline: self.deadline })
+        Ok(Files {
+            node,
+            handle,
+            allow_weak: self.allow_weak,
+            ask_leaders: self.ask_leaders,
+            cleans: self.cleans,
+            tells_dates: self.tells_dates,
+            deadline: self.deadline,
+        })
     }
 }
 

@@ -66,6 +66,26 @@ async fn start_member(net: &Testnet, machine: &Machine, data: &Path, code: Optio
 }
 
 #[test]
+fn a_program_shares_cleaned_photos_and_learns_what_is_held_back() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let nodes = start(&net, dir.path(), 4).await;
+        let (samples, folder) =
+            (Path::new(env!("CARGO_MANIFEST_DIR")).join("traces/tests/files"), dir.path().join("trip"));
+        fs::create_dir(&folder).unwrap();
+        for name in ["place.jpg", "place.dng"] {
+            fs::copy(samples.join(name), folder.join(name)).unwrap();
+        }
+        let problem = nodes[1].publish(&folder).await.unwrap_err();
+        assert!(problem.code == Code::Partial && problem.message.contains("place.dng"), "{problem}");
+        let link = problem.message.rsplit(' ').next().unwrap();
+        let fetched = nodes[2].get(link, dir.path().join("fetched"), |_, _| {}).await.unwrap();
+        assert_eq!(fs::read_dir(&fetched).unwrap().count(), 1);
+        assert!(neblo_traces::inspect(&mut fs::File::open(fetched.join("place.jpg")).unwrap()).unwrap().is_empty());
+    });
+}
+
+#[test]
 fn a_folder_is_published_found_fetched_and_taken_back() {
     neblo_testing::run(async |net| {
         let dir = tempfile::tempdir().unwrap();

@@ -194,7 +194,7 @@ impl Publications {
     fn read_state(&self, version: &Version, sighted_times: Option<i64>) -> Result<(Finding, Duration), NodeProblem> {
         let (publication, started) = (&version.publication, self.node.clock().now());
         let (mut state, times) =
-            check_source(publication, self.node.store(), &self.contents.outboards, &self.sources.edited)?;
+            check_source(version, self.node.store(), &self.contents.outboards, &self.sources.edited)?;
         let mut finding = Finding::default();
         let is_users_path = !self.contents.copies.contains(&publication.path);
         if state == SourceState::Same {

@@ -11,6 +11,7 @@ use neblo_durable::sync_all_below;
 use tokio::sync::mpsc;
 
 use super::{
+    reading::Reader,
     scan::Scan,
     source::{Source, check_place},
 };
@@ -20,19 +21,20 @@ use crate::{
     node::{contents::Copies, publications::Publications, run_blocking},
     problem::NodeProblem,
     storage::{
-        content::{Extras, KnownFiles},
-        traces::{self, Rehearsal, Report},
+        content::Extras,
+        traces::{self, Rehearsal},
     },
 };
 
 /// Blocks on the disk.
-fn describe_scan(scan: &Scan, warnings: Vec<String>, report: Report) -> Preview {
-    let Rehearsal { timed, refused, untried } = traces::rehearse(scan.files().map(|file| (file.name, file.path)));
+fn describe_scan(scan: &Scan, warnings: Vec<String>) -> Preview {
+    let Rehearsal { cleaned, timed, refused, untried } =
+        traces::rehearse(scan.files().map(|file| (file.name, file.path)));
     Preview {
         files: scan.files().count(),
-        size: scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum(),
-        warnings: [warnings, report.warnings].concat(),
-        traces: report.sorts.any(),
+        size: scan.measure(),
+        warnings,
+        traces: cleaned > 0 || !refused.is_empty(),
         timed,
         left_out: refused,
         untried,
@@ -98,10 +100,9 @@ impl Publications {
         let _writes_hash_trees = self.contents.publishing.read().await;
         run_blocking(move || {
             let (scan, outboards) = (Scan::take(&path, Extras::default())?, &publications.contents.outboards);
-            let read = Source::read(&scan, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))?;
+            let read = Source::read(&scan, "", &Reader::trusting(outboards), &mut |_, _| ControlFlow::Continue(()))?;
             let files = if path.is_dir() { read.entries.len() } else { 1 };
-            let report = read.check_traces(&path, &path.file_name().unwrap_or_default().to_string_lossy());
-            Ok(Preview { files, size: read.size, ..describe_scan(&scan, read.warnings, report) })
+            Ok(Preview { files, size: read.size, ..describe_scan(&scan, read.warnings) })
         })
         .await
     }
@@ -114,14 +115,9 @@ impl Publications {
         let (at, contents) = (path.clone(), self.contents.clone());
         let looking = self.node.run_in(&at, move || {
             check_place(&path)?;
-            let (scan, name) = (
-                Scan::take_own(&path, Extras::default(), &contents.fetched)?,
-                path.file_name().unwrap_or_default().to_string_lossy(),
-            );
-            let inside = scan.folder.iter().flat_map(|folder| folder.files.iter().cloned());
-            let report = traces::check(&traces::name_files(&path, &name, inside));
+            let scan = Scan::take_own(&path, Extras::default(), &contents.fetched)?;
             let left_out = scan.folder.iter().flat_map(|folder| folder.left_out.sentences(&path));
-            Ok(describe_scan(&scan, left_out.collect(), report))
+            Ok(describe_scan(&scan, left_out.collect()))
         });
         looking.await
     }

@@ -19,7 +19,7 @@ use crate::{
         link::{Kind, to_short},
     },
     formats::metadata::Metadata,
-    model::{self, ListedPublication},
+    model::{self, ListedPublication, Revealing},
     node::{failure, publications::Publications},
     problem::NodeProblem,
     storage::{
@@ -57,9 +57,18 @@ impl Look {
             Ok(_) if publication.state == PublicationState::SourceLost && lacks_drive() => Self::Missing,
             // The drive of this folder was removed.
             Ok(found) if found.is_dir() && metadata.size > 0 && is_empty_folder(path) => Self::Missing,
-            Ok(found) if found.is_file() && found.len() != metadata.len => Self::Changed,
+            Ok(found) if found.is_file() && found.len() != publication.fingerprint.len => Self::Changed,
             _ => Self::Same,
         }
+    }
+}
+
+/// Adds what cleaning has done to a version.
+pub(super) fn add_cleaning(described: model::Publication, version: &Version) -> model::Publication {
+    model::Publication {
+        is_cleaned: version.has_cleaned_files(),
+        left_out: version.choices.refused.clone(),
+        ..described
     }
 }
 
@@ -103,6 +112,7 @@ impl Publications {
         );
         let described = self.describe_publications(all.clone()).await;
         let list = |(publication, version): (model::Publication, Version)| {
+            let publication = add_cleaning(publication, &version);
             let has_user_files = !self.is_dropped(&version);
             let Version { publication: saved, choices, lessor, original, is_unreadable, .. } = version;
             ListedPublication {
@@ -116,9 +126,9 @@ impl Publications {
                 drive_silent: publication.reason == Some(self.explain_silence(&saved.path))
                     || self.overdue.contains(saved.row),
                 undecided: !choices.follow && !choices.declined && has_user_files && !is_unreadable,
-                is_cleaned: original.is_some() || choices.is_cleaned,
+                reveals: choices.revealing.as_deref().and_then(Revealing::describe),
+                tells_dates: !choices.no_dates,
                 keeps_time: choices.keeps_time,
-                left_out: choices.refused,
                 original: original.map(|path| path.display().to_string()),
                 note: self.executor.inspect(saved.row, |slot| slot.record.find_note()).flatten().or(choices.note),
                 later: choices.is_later,
@@ -284,6 +294,8 @@ impl Publications {
             state: model::PublicationState::Offered,
             reason: None,
             expiry_day,
+            is_cleaned: false,
+            left_out: BTreeMap::new(),
         }
     }
 }

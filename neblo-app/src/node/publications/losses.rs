@@ -3,7 +3,6 @@
 //! A file is lost only if its sighting proves that. One that is only renamed, moved or unreadable is not.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -19,7 +18,7 @@ use super::{
 use crate::{
     problem::NodeProblem,
     storage::{
-        content::{Extras, Root, Stamp},
+        content::{Extras, Outboards, Patch, Root, Stamp},
         deletion::{MissingFiles, Sighting, SourceFiles},
         mount::Drive,
         store::Entry,
@@ -28,18 +27,20 @@ use crate::{
 
 /// The roots of renamed files. They are not read again while their stamps stay the same.
 #[derive(Debug, Default)]
-pub(super) struct RenamedFiles(Mutex<BTreeMap<PathBuf, (Stamp, Root)>>);
+pub(super) struct RenamedFiles(Mutex<BTreeMap<(PathBuf, Option<Patch>), (Stamp, Root)>>);
 
 impl RenamedFiles {
-    fn find_root(&self, path: &Path, stamp: Stamp) -> Option<Root> {
-        if let Some((_, root)) = self.0.lock().get(path).filter(|(before, _)| *before == stamp) {
+    fn find_root(&self, path: &Path, stamp: Stamp, patch: Option<Patch>, outboards: &Outboards) -> Option<Root> {
+        let key = (path.to_owned(), patch);
+        if let Some((_, root)) = self.0.lock().get(&key).filter(|(before, _)| *before == stamp) {
             return Some(*root);
         }
-        let hashed = File::open(path).and_then(|file| Ok(blake3::Hasher::new().update_reader(file)?.finalize()));
+        let hashed = outboards.open_patched(path, patch).map_err(std::io::Error::other);
+        let hashed = hashed.and_then(|file| Ok(blake3::Hasher::new().update_reader(file)?.finalize()));
         let hashed = hashed
             .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot read a file that may be renamed"));
         let root = hashed.ok()?.into();
-        self.0.lock().insert(path.to_owned(), (stamp, root));
+        self.0.lock().insert(key, (stamp, root));
         Some(root)
     }
 }
@@ -76,12 +77,13 @@ fn find_losses(
     extras: Extras,
     edited: &EditedFiles,
     renamed: &RenamedFiles,
+    outboards: &Outboards,
 ) -> (Losses, bool) {
     let source = list_source_files(path, files);
     let mut losses = Losses::default();
     let mut intact = BTreeSet::new();
     let mut intact_names = BTreeSet::new();
-    let mut lost_dates = BTreeSet::new();
+    let mut lost_dates = BTreeMap::<_, BTreeSet<_>>::new();
     let mut has_doubt = false;
     for (number, file) in files.iter().enumerate() {
         let lost = match FileState::read(&source.locate(&file.name), file, edited) {
@@ -95,15 +97,17 @@ fn find_losses(
             }
         };
         lost.insert(file.root);
-        lost_dates.insert((file.fingerprint.len, file.fingerprint.mtime_ns));
+        lost_dates.entry((file.fingerprint.len, file.fingerprint.mtime_ns)).or_default().insert(file.patch);
     }
     if !lost_dates.is_empty()
         && let Ok(scan) = Scan::take_around(path, extras, files)
         && scan.folder.is_some()
     {
         for file in scan.files().filter(|file| !intact_names.contains(file.name)) {
-            let stamp = file.stamp.filter(|stamp| lost_dates.contains(&(stamp.len, stamp.mtime_ns)));
-            intact.extend(stamp.and_then(|stamp| renamed.find_root(file.path, stamp)));
+            let Some(stamp) = file.stamp else { continue };
+            for patch in lost_dates.get(&(stamp.len, stamp.mtime_ns)).into_iter().flatten() {
+                intact.extend(renamed.find_root(file.path, stamp, *patch, outboards));
+            }
         }
     }
     losses.is_total = files.iter().all(|file| !intact.contains(&file.root));
@@ -140,8 +144,15 @@ impl Publications {
         }
         let path = moved_to.as_ref().unwrap_or(&now.path);
         let missing = self.review_sighting(version, version.original.as_ref().unwrap_or(path), &files)?;
-        let (losses, has_doubt) =
-            find_losses(path, &files, &missing, version.choices.extras(), &self.sources.edited, &self.sources.renamed);
+        let (losses, has_doubt) = find_losses(
+            path,
+            &files,
+            &missing,
+            version.choices.extras(),
+            &self.sources.edited,
+            &self.sources.renamed,
+            &self.contents.outboards,
+        );
         let doubt = match version.original {
             _ if !has_doubt => None,
             Some(_) => Some(Doubt::CopyLost),
@@ -222,7 +233,7 @@ pub(super) struct AbsentFile {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
+    use std::fs::{self, File};
     use std::time::UNIX_EPOCH;
 
     use super::*;
@@ -238,7 +249,7 @@ mod tests {
             fs::write(path(name), text).unwrap();
             File::options().write(true).open(path(name)).unwrap().set_modified(UNIX_EPOCH).unwrap();
             let fingerprint = Stamp::read(&path(name)).unwrap().fingerprint();
-            Entry { name: name.to_owned(), path: path(name), root: root(text), fingerprint }
+            Entry { name: name.to_owned(), path: path(name), root: root(text), fingerprint, patch: None }
         };
         let named =
             [("stays", "1"), ("twin", "1"), ("renamed", "2"), ("deleted", "3"), ("trashed", "4"), ("edited", "5")];
@@ -250,7 +261,15 @@ mod tests {
             let (missing, _) = Sighting::review(sighting.as_ref(), &source, database, |number, path| {
                 FileState::read(path, &files[number], &edited) == FileState::Intact
             });
-            find_losses(dir.path(), &files, &missing, Extras::default(), &edited, &RenamedFiles::default())
+            find_losses(
+                dir.path(),
+                &files,
+                &missing,
+                Extras::default(),
+                &edited,
+                &RenamedFiles::default(),
+                &Outboards::inside(dir.path()),
+            )
         };
         let find = || find_with("database").0;
         assert_eq!(find(), Losses::default());

@@ -11,7 +11,7 @@ use crate::{
     node::publications::Publications,
     problem::NodeProblem,
     storage::{
-        content::{Fingerprint, Outboards, Root, hash_file},
+        content::{Fingerprint, Outboards, Patch, Root},
         store::{Details, Entry, Publication, PublicationRow},
     },
 };
@@ -63,16 +63,16 @@ impl Publications {
         let checking = self.node.run_at(&copy, move || {
             // Only the published files are read. Others in a folder were left out, or are new.
             let outboards = &publications.contents.outboards;
-            let fingerprint = match publication.metadata.kind {
-                Kind::File => match_file(&path, &publication.metadata.root, outboards),
-                Kind::Collection => Some(publication.fingerprint),
+            let found = match publication.metadata.kind {
+                Kind::File => match_file(&path, &publication.metadata.root, publication.patch, outboards),
+                Kind::Collection => Some((publication.fingerprint, None)),
             };
             let entries = publications.node.store().entries(row)?.into_iter().map(|entry| {
                 let path = path.join(&entry.name);
-                let fingerprint = match_file(&path, &entry.root, outboards)?;
-                Some(Entry { path, fingerprint, ..entry })
+                let (fingerprint, patch) = match_file(&path, &entry.root, entry.patch, outboards)?;
+                Some(Entry { path, fingerprint, patch, ..entry })
             });
-            let (Some(fingerprint), Some(entries)) = (fingerprint, entries.collect::<Option<Vec<_>>>()) else {
+            let (Some((fingerprint, patch)), Some(entries)) = (found, entries.collect::<Option<Vec<_>>>()) else {
                 return Ok(false);
             };
             publications.executor.take_turn(|turn| {
@@ -81,7 +81,7 @@ impl Publications {
                     turn.read(row)?.map(|record| record.version).filter(|now| now.publication.path == publication.path);
                 let Some(now) = now.filter(|now| !now.is_unreadable) else { return Ok(false) };
                 let (choices, lease) = (Some(now.choices.encode()), now.lessor.map(|lessor| lessor.encode()));
-                let moved = Publication { copy: Some(publication.path), path, fingerprint, ..now.publication };
+                let moved = Publication { copy: Some(publication.path), path, fingerprint, patch, ..now.publication };
                 turn.node().store().put_with_details(
                     &moved,
                     &entries,
@@ -114,8 +114,15 @@ impl Publications {
     }
 }
 
-/// Reads a file, and returns its fingerprint if its bytes are those of `root`.
-fn match_file(path: &Path, root: &Root, outboards: &Outboards) -> Option<Fingerprint> {
-    let hashed = hash_file(path, outboards, &mut |_| ControlFlow::Continue(())).ok()?;
-    (hashed.root == *root).then_some(hashed.fingerprint)
+/// Reads a file. If it has the bytes of `root`, with this patch or as it is, it returns its fingerprint and the patch that it needs.
+fn match_file(
+    path: &Path,
+    root: &Root,
+    patch: Option<Patch>,
+    outboards: &Outboards,
+) -> Option<(Fingerprint, Option<Patch>)> {
+    patch.map(Some).into_iter().chain([None]).find_map(|patch| {
+        let hashed = outboards.hash_patched(path, patch, &mut |_| ControlFlow::Continue(())).ok()?;
+        (hashed.root == *root).then_some((hashed.fingerprint, patch))
+    })
 }

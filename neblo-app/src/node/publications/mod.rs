@@ -5,7 +5,8 @@
 //! | decides what it shows, and when | `ledger` |
 //! | carries that out | `executor`, `rows` |
 //! | tells the ledger of time and sessions, and runs its jobs | `rounds` |
-//! | publishes a file or folder | `publish`, `describing`, `scan`, `source`, `cleaned`; `drafts` takes those of the page |
+//! | publishes a file or folder | `publish`, `describing`, `scan`, `source`; `drafts` takes those of the page |
+//! | cleans their files, and names those that reveal something | `reading`, `known`, `findings`, `cleaned`, `inspection` |
 //! | applies the choices of earlier versions, and takes those back | `versions`, `replacement` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | checks a keeper's copy, or brings one for a batch | `visit`, `deposits` |
@@ -25,6 +26,9 @@ mod deposits;
 mod describing;
 mod drafts;
 mod executor;
+mod findings;
+mod inspection;
+mod known;
 mod last_copies;
 mod ledger;
 mod listing;
@@ -35,6 +39,7 @@ mod new_versions;
 mod previews;
 mod previews_repair;
 mod publish;
+mod reading;
 mod replacement;
 mod rounds;
 mod rows;

@@ -12,10 +12,7 @@ use crate::{
     model::{FollowRequest, PublishEvent, PublishRequest, write_warning},
     node::publications::Publications,
     problem::NodeProblem,
-    storage::{
-        content::KnownFiles,
-        traces::{Sorts, list_examples},
-    },
+    storage::traces::list_examples,
 };
 
 impl Publications {
@@ -88,16 +85,6 @@ impl Publications {
         let Some(signer) = &choices.signer else { return false };
         self.node.find_highest_number(&signer.key()).await > signer.number
     }
-}
-
-/// Leaves out new and changed files with traces that the user has not been warned of. Returns a sentence that names them. Blocks on the
-/// disk.
-pub(super) fn withhold_traces(scan: &mut Scan, known: &KnownFiles, withheld: Sorts) -> Option<String> {
-    let names = scan.leave_out(|file| !known.contains_key(file.path) && withheld.are_in(file.path));
-    Some(format!(
-        "not shared, since they cannot be checked, or tell a place or a name: {}; publish the path again, cleaned or as it is",
-        list_examples(&names)?
-    ))
 }
 
 /// Says which files have not come to rest.

@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
+use neblo_traces::find_time_taken;
 use rand::RngExt;
 
 use super::ledger::{Choices, Ending, Event, Lessor, Situation, Version};
@@ -22,10 +23,10 @@ use crate::{
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
     storage::{
-        content::{Fingerprint, Root, hash_file},
+        content::{Fingerprint, Outboards, Root, hash_file},
         store::{Details, Entry, Publication, PublicationState},
         thumbnails::{DecoderFault, Size, is_photo},
-        traces::{find_time_taken, may_tell_time},
+        traces::may_tell_time,
     },
 };
 
@@ -137,7 +138,7 @@ impl Publications {
         let mut photos = self.node.store().run(move |store| store.entries(row)).await?;
         let times = self.list_times_taken(&folder.publication.path, &photos).await?;
         let (time_lists, mut index) = (encode_times(&times).map_err(explain)?, Vec::new());
-        photos.retain(|file| is_photo(&file.name, file.fingerprint.len));
+        photos.retain(|file| is_photo(&file.name, file.len()));
         let data_dir = self.node.data.path().to_owned();
         let mut body = run_blocking(move || tempfile::tempfile_in(data_dir).map_err(explain)).await?;
         for photo in photos.into_iter().take(MAX_THUMBNAILS - time_lists.len()) {
@@ -167,10 +168,14 @@ impl Publications {
     /// Reads when photos and films were taken. It tells only what the published files tell.
     async fn list_times_taken(&self, folder: &Path, files: &[Entry]) -> Result<Vec<(String, i64)>, NodeProblem> {
         let files: Vec<_> = files.iter().filter(|it| may_tell_time(&it.name)).take(MAX_THUMBNAILS).cloned().collect();
-        let read = |Entry { name, path, fingerprint, .. }| {
-            let Some(time) = find_time_taken(&path) else {
+        let read = |Entry { name, path, fingerprint, patch, .. }, outboards: &Outboards| {
+            let mut file = match outboards.open_patched(&path, patch) {
+                Ok(file) => file,
+                Err(error) => return Some(Err(explain(error))),
+            };
+            let Some(time) = find_time_taken(&mut file) else {
                 // A file that cannot be read now may still have a time.
-                let failure = File::open(&path).and_then(|mut file| file.read(&mut [0])).err()?;
+                let failure = file.rewind().and_then(|()| file.read(&mut [0])).err()?;
                 return Some(Err(explain(failure)));
             };
             (Fingerprint::of(&path.metadata().ok()?) == fingerprint).then_some(Ok((name, time)))
@@ -178,11 +183,9 @@ impl Publications {
         let mut times = Vec::new();
         // A drive that is silent for long counts as gone.
         for some in files.chunks(TIMES_AT_ONCE).map(<[_]>::to_vec) {
-            times.extend(
-                self.node
-                    .run_in(folder, move || some.into_iter().filter_map(read).collect::<Result<Vec<_>, _>>())
-                    .await?,
-            );
+            let contents = self.contents.clone();
+            let read_all = move || some.into_iter().filter_map(|file| read(file, &contents.outboards)).collect();
+            times.extend(self.node.run_in::<Vec<_>>(folder, read_all).await?);
         }
         Ok(times)
     }
@@ -190,17 +193,18 @@ impl Publications {
     /// Returns the saved thumbnail of a photo, or makes it. Fails if the file is no longer the published one.
     pub(super) async fn read_thumbnail(&self, photo: &Entry) -> Result<Vec<u8>, NodeProblem> {
         let clock = self.node.clock();
-        let (contents, Entry { path, root, fingerprint, .. }) = (self.contents.clone(), photo.clone());
+        let (contents, Entry { path, root, fingerprint, patch, .. }) = (self.contents.clone(), photo.clone());
+        let len = photo.len();
         let reading = self.node.run_at(&photo.path, move || {
-            let file = File::open(path).map_err(explain)?;
-            let is_same = Fingerprint::of(&file.metadata().map_err(explain)?) == fingerprint;
+            let file = contents.outboards.open_patched(&path, patch).map_err(explain)?;
+            let is_same = Fingerprint::of(&path.metadata().map_err(explain)?) == fingerprint;
             if let Some(saved) =
                 contents.outboards.read_thumbnail(&root).filter(|saved| is_same && saved != NO_THUMBNAIL)
             {
                 return Ok(ControlFlow::Break(saved));
             }
             let mut bytes = Vec::new();
-            file.take(fingerprint.len).read_to_end(&mut bytes).map_err(explain)?;
+            file.take(len).read_to_end(&mut bytes).map_err(explain)?;
             if *blake3::hash(&bytes).as_bytes() == root {
                 Ok(ControlFlow::Continue(bytes))
             } else {
@@ -251,6 +255,7 @@ impl Publications {
             path,
             copy: None,
             fingerprint: hashed.fingerprint,
+            patch: None,
             secret_key: self.node.rng().random(),
             expiry_day: Situation::choose_last_day(self.node.today()),
             created: 0,

@@ -55,7 +55,7 @@ impl Publications {
         }
         let row = folder.publication.row;
         let mut photos = self.node.store().run(move |store| store.entries(row)).await?;
-        photos.retain(|file| is_photo(&file.name, file.fingerprint.len));
+        photos.retain(|file| is_photo(&file.name, file.len()));
         let contents = self.contents.clone();
         run_blocking(move || {
             let Some(previews) = previews else {

@@ -14,12 +14,15 @@ use super::{
     cleaned::CleanedCopy,
     describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread, warn},
     executor::Turn,
+    findings::Findings,
+    known::RELEASE,
     ledger::{Choices, Ending, Event, Lessor, Situation, Version},
-    listing::Look,
-    new_versions::{describe_busy, withhold_traces},
+    listing::{Look, add_cleaning},
+    new_versions::describe_busy,
+    reading::{KnownFiles, Reader, Treatment},
     replacement::choose_ending,
     scan::Scan,
-    source::{Source, read_files},
+    source::Source,
     versions::{Versions, explain_published_openly, prepare_for_batch},
 };
 use crate::{
@@ -28,12 +31,12 @@ use crate::{
     node::{failure, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     storage::{
-        content::{Extras, KnownFiles, MAX_CONTENT_LEN, Root},
+        content::{Extras, MAX_CONTENT_LEN, Root},
         deletion::{Sighting, SourceFiles},
         mount::DriveLocation,
         store::{Details, Entry, Publication, PublicationRow, PublicationState, StoreError},
         thumbnails::is_photo,
-        traces::{Refused, Sorts},
+        traces::{Refused, list_examples},
     },
 };
 
@@ -50,11 +53,28 @@ struct Job {
     /// Still without root and lengths.
     metadata: Metadata,
     earlier: Versions,
-    /// For a draft that was cleaned before: whether it keeps the time taken, and the files that it lacks.
-    cleaned: Option<(bool, Refused)>,
+    cleaned: Option<Cleaned>,
+}
+
+/// The cleaning of data that the node has received. It comes before they are read.
+#[derive(Debug)]
+struct Cleaned {
+    findings: Findings,
+    /// Whether it has seen all files. Those of an album may be older.
+    is_complete: bool,
+    /// The files that were held back from earlier drafts of its album.
+    refused_before: Refused,
 }
 
 impl Job {
+    fn choose_treatment(&self) -> Treatment {
+        match (&self.cleaned, self.options.cleaner()) {
+            (None, Some(cleaner)) => Treatment::Clean(cleaner),
+            (Some(cleaned), _) if cleaned.is_complete => Treatment::Trust,
+            _ => Treatment::Inspect,
+        }
+    }
+
     /// Publishes data that the node has received. It has no earlier versions.
     fn for_copy(path: PathBuf, options: PublishRequest, metadata: Metadata) -> Self {
         Self { path, real_path: None, options, metadata, earlier: Versions::default(), cleaned: None }
@@ -111,23 +131,34 @@ impl Publications {
         B: AsRef<[u8]> + Send + 'static,
         E: std::fmt::Display,
     {
-        let mut options = PublishRequest { file: None, no_dates: options.no_dates || options.clean, ..options };
+        let mut options = PublishRequest { file: None, no_dates: options.no_dates || !options.dates, ..options };
         prepare_for_batch(&mut options)?;
         let name = options.name.clone().unwrap_or_else(|| UNNAMED.to_owned());
         let metadata = add_tags(Metadata::file(name, Root::default(), MAX_CONTENT_LEN), options.list_tags())?;
         self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let path = self.contents.copies.save(bytes).await?;
-        self.publish_source(Job::for_copy(path, options, metadata), events, publishing).await?;
-        // The node may have had a copy of these bytes.
+        let (publications, sender) = (self.clone(), events.clone());
+        let cleaning =
+            run_blocking(move || publications.clean_received(Job::for_copy(path, options, metadata), &sender));
+        let job = match cleaning.await {
+            Ok((job, _)) => job,
+            Err(problem) => {
+                drop(publishing);
+                self.contents.remove_unused().await;
+                return Err(problem);
+            }
+        };
+        self.publish_source(job, events, publishing).await?;
+        // The node may have had a copy of these bytes, or have made a cleaned one.
         self.contents.remove_unused().await;
         Ok(())
     }
 
-    /// Publishes a draft, or a cleaned copy of it.
+    /// Publishes a draft.
     pub(super) async fn publish_copy(
         &self,
-        mut path: PathBuf,
+        path: PathBuf,
         options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
@@ -142,38 +173,64 @@ impl Publications {
         self.prepare_to_publish(&options, &events).await?;
         let publishing = self.contents.publishing.read().await;
         let (publications, sender) = (self.clone(), events.clone());
-        let PublishRequest { clean, keep_time, add, no_copies, no_dates, replace, allow_weak, later, .. } = options;
-        let (last, keeps_time) = (earlier.iter().next_back().filter(|_| add).cloned(), keep_time == Some(true));
+        let last = earlier.iter().next_back().filter(|_| options.add).cloned();
+        let options = PublishRequest { file: None, hidden: false, secrets: false, ..options };
+        let job = Job { earlier, ..Job::for_copy(path, options, metadata) };
         let preparing = run_blocking(move || {
-            let copies = &publications.contents.copies;
-            let mut cleaned = None;
-            if clean {
-                let copy = CleanedCopy::new(&copies.choose_path(&name)?);
-                let draft = Scan::take(&path, Extras::default())?;
-                let (sentences, refused) = copy.update(&draft, keeps_time, || sender.is_closed())?;
-                notes.extend(sentences);
-                cleaned = Some((keeps_time, refused));
-                path = copy.path;
-            }
+            let (mut job, warnings) = publications.clean_received(job, &sender)?;
+            notes.extend(warnings);
             // The earlier files stay as they are, because nothing else may have them.
-            if let Some(Version { publication, choices, .. }) = last {
-                let draft = Scan::take(&path, Extras::default())?;
-                notes.extend(draft.folder.iter().flat_map(|folder| folder.left_out.sentences(&path)));
-                let earlier = publications.node.store().entries(publication.row)?;
-                path = copies.choose_path(&name)?;
-                albums::merge(&earlier, &draft, &path)
+            if let Some(last) = last {
+                let draft = Scan::take(&job.path, Extras::default())?;
+                notes.extend(draft.folder.iter().flat_map(|folder| folder.left_out.sentences(&job.path)));
+                let earlier = publications.node.store().entries(last.publication.row)?;
+                job.path = publications.contents.copies.choose_path(&name)?;
+                albums::merge(&earlier, &draft, &job.path)
                     .map_err(|error| NodeProblem::failed(format!("cannot add to {name}: {error}")))?;
-                cleaned = cleaned.filter(|_| choices.is_cleaned).map(|(keeps_time, refused)| {
-                    (keeps_time || choices.keeps_time, albums::join_refused(choices.refused, refused))
-                });
+                if let Some(cleaned) = &mut job.cleaned {
+                    cleaned.is_complete = last.is_cleaned();
+                    cleaned.refused_before = last.choices.refused.clone();
+                    cleaned.findings.cleaned += last.choices.cleaned_files.unwrap_or(earlier.len());
+                }
+                if last.choices.keeps_time {
+                    job.options.keep_time = Some(true);
+                }
             }
-            Ok((path, notes, cleaned))
+            Ok((job, notes))
         });
-        let (path, notes, cleaned) = preparing.await?;
+        let (job, notes) = preparing.await?;
         warn(&events, notes).await;
-        let options = PublishRequest { no_copies, no_dates, replace, allow_weak, later, ..PublishRequest::default() };
-        self.publish_source(Job { earlier, cleaned, ..Job::for_copy(path, options, metadata) }, events, publishing)
-            .await
+        self.publish_source(job, events, publishing).await
+    }
+
+    /// Cleans data that the node has received, unless the user wants them as they are. Also returns warnings. Blocks on the disk.
+    fn clean_received(&self, job: Job, events: &mpsc::Sender<PublishEvent>) -> Result<(Job, Vec<String>), NodeProblem> {
+        let Some(cleaner) = job.options.cleaner() else { return Ok((job, Vec::new())) };
+        let received = Scan::take(&job.path, Extras::default())?;
+        let progress = &mut |done, total| report_progress(events, done, total);
+        let CleanedCopy { path, findings, warnings } =
+            CleanedCopy::make(&received, &job.metadata.name, cleaner, &self.contents, progress)?;
+        Ok((
+            Job { path, cleaned: Some(Cleaned { findings, is_complete: true, refused_before: Refused::new() }), ..job },
+            warnings,
+        ))
+    }
+
+    /// Warns if an earlier version that reveals something stays shared beside a cleaned one.
+    async fn warn_of_revealing(&self, earlier: &Versions, now: &Version, events: &mpsc::Sender<PublishEvent>) {
+        let stays = |it: &Version| {
+            it.publication.row != now.publication.row
+                && earlier.iter().any(|before| before.publication.row == it.publication.row)
+        };
+        let remaining = if earlier.0.is_empty() || !now.is_cleaned() { Vec::new() } else { self.list_versions(stays) };
+        for version in remaining {
+            if let Some(names) = list_examples(version.choices.revealing.iter().flatten()) {
+                let name = version.name();
+                let message =
+                    format!("an earlier version of {name} stays shared, with places, names or cameras in {names}");
+                warn(events, [message]).await;
+            }
+        }
     }
 
     async fn prepare_to_publish(
@@ -200,6 +257,7 @@ impl Publications {
     ) -> Result<(), NodeProblem> {
         let (earlier, again) = (job.earlier.clone(), job.options.again || job.options.replace);
         let has_user = !job.options.is_automatic;
+        let refused_now = job.cleaned.as_ref().map(|cleaned| cleaned.findings.refused.clone());
         let published = self.try_publish(job, &events).await;
         drop(publishing);
         let version = match published {
@@ -212,6 +270,7 @@ impl Publications {
         };
         self.forget_earlier(&version.publication).await;
         self.take_back(&earlier, &version, again, &events).await?;
+        self.warn_of_revealing(&earlier, &version, &events).await;
         // Its choices may have changed.
         for version in earlier.iter().chain([&version]) {
             self.remove_previews(version.publication.metadata.root).await?;
@@ -221,7 +280,9 @@ impl Publications {
         }
         // A leader has just had it, even if its path has broken since.
         let state = model::PublicationState::Offered;
-        let described = model::Publication { state, ..self.describe_publication(&version.publication, &Look::Same) };
+        let described = add_cleaning(self.describe_publication(&version.publication, &Look::Same), &version);
+        let left_out = refused_now.unwrap_or(described.left_out);
+        let described = model::Publication { state, left_out, ..described };
         let _reader_gone = events.send(PublishEvent::Published(described)).await;
         Ok(())
     }
@@ -262,7 +323,6 @@ impl Publications {
             }
         }
         let mut details = Details {
-            original: version.original.clone(),
             real_path,
             place: version.place.as_ref().and_then(|place| serde_json::to_string(place).ok()),
             choices: Some(version.choices.encode()),
@@ -334,70 +394,58 @@ impl Publications {
         let mut notes =
             Vec::from_iter(options.is_automatic.then(|| describe_busy(&scan.leave_out_busy(now))).flatten());
         let digest = Some(scan.digest());
-        let mut cleaned = job.cleaned.clone();
-        if options.clean && !scan.is_empty() {
-            let (copy, keeps_time) = (self.choose_cleaned_copy(&job)?, options.keep_time == Some(true));
-            let (sentences, refused) = copy.update(&scan, keeps_time, || events.is_closed())?;
-            notes.extend(sentences);
-            cleaned = Some((keeps_time, refused));
-            check_file(options, FileId::of(path).ok())?;
-            scan = Scan::take(&copy.path, scan.extras)?;
-        }
-        let known = last.filter(|_| options.again).map(|last| self.list_known_files(&last.publication, &scan));
-        let known = known.transpose()?.unwrap_or_default();
-        if let Some(last) = last.filter(|_| options.is_automatic && !options.clean) {
-            notes.extend(withhold_traces(&mut scan, &known, last.choices.withheld));
-        }
         if scan.is_empty() && !notes.is_empty() {
             return Err(NodeProblem::failed(notes.join("; ")));
         }
-        let mut source = Source::read(&scan, &self.contents.outboards, known, &mut |done, total| {
-            match events.try_send(PublishEvent::Hashing { done, total }) {
-                // The command is gone, so nobody would get the link.
-                Err(mpsc::error::TrySendError::Closed(_)) => ControlFlow::Break(()),
-                _ => ControlFlow::Continue(()),
-            }
-        })?;
-        let mut warned = Sorts::default();
-        if !options.clean {
-            check_file(options, Some(source.file))?;
-            if !options.is_automatic {
-                let report = source.check_traces(path, &metadata.name);
-                source.warnings.extend(report.warnings);
-                warned = report.sorts;
-            }
+        let treatment = job.choose_treatment();
+        let known = match last {
+            Some(last) => self.list_known_files(last, &scan, treatment, options.again)?,
+            None => KnownFiles::new(),
+        };
+        let reader = Reader { outboards: &self.contents.outboards, treatment, known };
+        let progress = &mut |done, total| report_progress(events, done, total);
+        let mut source = Source::read(&scan, &metadata.name, &reader, progress)?;
+        check_file(options, Some(source.file))?;
+        let mut findings = std::mem::take(&mut source.findings);
+        if let Some(cleaned) = &job.cleaned {
+            findings = findings.after(cleaned.findings.clone());
+            findings.refused = albums::join_refused(cleaned.refused_before.clone(), findings.refused);
         }
+        notes.extend(findings.describe_remarks());
         let note = (options.is_automatic && !notes.is_empty()).then(|| notes.join("; "));
         source.warnings.extend(notes);
         if let Some(Version { publication, choices, .. }) = last.filter(|_| options.is_automatic)
             && earlier.named(&metadata.name).all(|it| it.publication.metadata.root == source.root)
             && choices.signer.as_ref().is_some_and(|signer| signer.number >= highest)
         {
-            let refused = cleaned.map(|(_, refused)| refused).unwrap_or_default();
+            let refused = findings.refused;
             self.executor.take_turn(|turn| turn.apply(publication.row, Event::Rescanned { digest, note, refused }))?;
             return Ok(None);
         }
-        let same_copy = if options.clean { None } else { self.find_copy(path, &source.root)? };
-        let (read_from, fingerprint) =
-            same_copy.map_or((scan.path, source.fingerprint), |it| (it.path, it.fingerprint));
+        let (read_from, fingerprint, patch) = match self.find_copy(path, &source.root)? {
+            Some(same) => (same.path, same.fingerprint, None),
+            None => (scan.path, source.fingerprint, source.patch),
+        };
         let mut metadata = Metadata { root: source.root, len: source.len, size: source.size, ..metadata.clone() };
         let mut choices = Choices {
             digest,
             note,
             inode: Some(source.file.inode),
-            ..earlier.begin_choices(options, &metadata, warned, &mut self.node.rng())
+            is_cleaned: treatment != Treatment::Inspect,
+            read_by: Some(RELEASE.to_owned()),
+            cleaned_files: Some(findings.cleaned),
+            refused: findings.refused,
+            refused_stamps: findings.refused_stamps,
+            revealing: Some(findings.revealing),
+            ..earlier.begin_choices(options, &metadata, &mut self.node.rng())
         };
-        if let Some((keeps_time, refused)) = cleaned {
-            choices = Choices { is_cleaned: true, keeps_time, refused, ..choices };
-        }
-        choices.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.fingerprint.len));
+        choices.has_previews &= source.entries.iter().any(|file| is_photo(&file.name, file.len()));
         choices.signer.iter_mut().for_each(|signer| signer.number = signer.number.max(highest));
         self.check_same_content(&metadata.root, options)?;
         choices
             .add_tags(&mut metadata, if choices.is_later { self.node.find_window_start() } else { self.node.now() })?;
         let lessor = earlier.issue_lease(options, &metadata, self.node.today(), &mut self.node.rng());
-        let original = options.clean.then(|| path.clone());
-        let place = DriveLocation::of_source(original.as_ref().unwrap_or(&read_from)).ok();
+        let place = DriveLocation::of_source(&read_from).ok();
         let names = match metadata.kind {
             Kind::File => vec![""],
             Kind::Collection => source.entries.iter().map(|file| file.name.as_str()).collect(),
@@ -409,6 +457,7 @@ impl Publications {
             path: read_from,
             copy: None,
             fingerprint,
+            patch,
             secret_key: self.node.rng().random(),
             expiry_day: Situation::choose_last_day(self.node.today()),
             created: 0,
@@ -416,7 +465,7 @@ impl Publications {
             allow_weak: options.allow_weak,
         };
         Ok(Some(Prepared {
-            version: Version { publication, choices, lessor, original, place, is_unreadable: false },
+            version: Version { publication, choices, lessor, original: None, place, is_unreadable: false },
             source,
             sighting,
         }))
@@ -438,34 +487,6 @@ impl Publications {
         Ok(())
     }
 
-    /// Returns the cleaned copy of an earlier version, or else a new one.
-    fn choose_cleaned_copy(&self, Job { path, real_path, earlier, .. }: &Job) -> Result<CleanedCopy, NodeProblem> {
-        let copies = &self.contents.copies;
-        let mut cleaned =
-            earlier.iter().rev().filter(|it| it.original.is_some() && copies.contains(&it.publication.path));
-        if let Some(copy) = cleaned.find_map(|it| CleanedCopy::find(&it.publication.path)) {
-            return Ok(copy);
-        }
-        // Secrets and lock files are known by their real names.
-        let name = real_path.as_ref().unwrap_or(path).file_name().map_or(UNNAMED.into(), |name| name.to_string_lossy());
-        Ok(CleanedCopy::new(&copies.choose_path(&name)?))
-    }
-
-    /// Lists the files of the last version that have not changed since. Only the others are read for the next.
-    fn list_known_files(&self, last: &Publication, scan: &Scan) -> Result<KnownFiles, StoreError> {
-        let mut times = self.node.store().change_times(last.row)?.into_iter();
-        let mut entries = read_files(self.node.store(), last)?;
-        entries.retain(|it| {
-            let before = times.next();
-            scan.find_stamp(&it.name).is_some_and(|now| {
-                now.fingerprint() == it.fingerprint
-                    && before.is_none_or(|before| before == now.ctime_ns)
-                    && !self.sources.edited.is(&it.path, &it.root, now)
-            })
-        });
-        Ok(entries.into_iter().map(|it| (it.path, (it.root, it.fingerprint))).collect())
-    }
-
     /// If `path` is a new copy of standard input, finds a publication with an older copy of the same bytes. Requesters
     /// may be reading that one.
     fn find_copy(&self, path: &Path, root: &Root) -> Result<Option<Publication>, NodeProblem> {
@@ -476,7 +497,15 @@ impl Publications {
         // A cleaned copy changes with its original.
         let stays = |it: &Publication| matches!(self.node.store().publication_original(it.row), Ok(None));
         let same = self.node.store().publications_of(root)?;
-        Ok(same.into_iter().find(|it| copies.contains(&it.path) && it.path.exists() && stays(it)))
+        Ok(same.into_iter().find(|it| copies.contains(&it.path) && it.path.exists() && it.patch.is_none() && stays(it)))
+    }
+}
+
+/// Stops the work if the command is gone, because nobody would get the link.
+fn report_progress(events: &mpsc::Sender<PublishEvent>, done: u64, total: u64) -> ControlFlow<()> {
+    match events.try_send(PublishEvent::Hashing { done, total }) {
+        Err(mpsc::error::TrySendError::Closed(_)) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
     }
 }
 
@@ -503,7 +532,7 @@ pub(super) fn save_publication(
         now.row = earlier.row;
         now.copy = if earlier.path == now.path { earlier.copy.clone() } else { Some(earlier.path.clone()) };
         // A cleaned copy and its original never stand in for each other.
-        if details.original.is_some() || store.publication_original(earlier.row)?.is_some() {
+        if store.publication_original(earlier.row)?.is_some() {
             now.copy = None;
         }
     }

@@ -51,8 +51,8 @@ impl Publications {
             let Choices { no_dates, no_copies, .. } = now.choices;
             self.executor.run(move |turn| turn.apply(row, Event::Restricted { no_dates, no_copies })).await?;
         }
-        if now.original.is_some() || earlier.iter().any(|it| it.original.is_some()) {
-            // The same content may have had another copy.
+        if earlier.iter().any(Version::has_cleaned_files) {
+            // The same content may have had another copy, or other patches.
             self.contents.remove_unused().await;
         }
         Ok(())

@@ -44,8 +44,12 @@ impl Publications {
         let jobs = stream::poll_fn(move |cx| jobs.poll_recv(cx));
         let permits = [MAX_CHECKS, MAX_VISITS, 1].map(Semaphore::new);
         let working = jobs.for_each_concurrent(None, |(row, job)| self.run_job(row, job, &permits)).boxed();
-        let watching =
-            [self.keep_running_rounds().boxed(), self.keep_reporting_sessions().boxed(), self.keep_checking().boxed()];
+        let watching = [
+            self.keep_running_rounds().boxed(),
+            self.keep_reporting_sessions().boxed(),
+            self.keep_checking().boxed(),
+            self.inspect_uncleaned().boxed(),
+        ];
         tokio::join!(join_all(watching), working, overdue_checks, self.keep_withdrawing(), self.keep_previews());
     }
 

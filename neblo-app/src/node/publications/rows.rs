@@ -37,7 +37,7 @@ pub(super) fn list_secret_keys(publication: &Publication, files: &[Entry]) -> Ve
 
 /// Encodes the rows that list a folder's files. Also returns the number of files in them.
 fn encode_lists(metadata: &Metadata, files: &[Entry]) -> (Vec<Vec<u8>>, usize) {
-    let files = files.iter().filter(|_| !metadata.is_unlisted()).map(|file| (file.name.as_str(), file.fingerprint.len));
+    let files = files.iter().filter(|_| !metadata.is_unlisted()).map(|file| (file.name.as_str(), file.len()));
     FileList::encode_all(metadata.root, files)
 }
 

@@ -95,6 +95,11 @@ impl Scan {
         *self.stamps.get(self.folder.as_ref().map_or(Some(0), search)?)?
     }
 
+    /// Adds up the sizes of its files.
+    pub(super) fn measure(&self) -> u64 {
+        self.stamps.iter().flatten().map(|stamp| stamp.len).sum()
+    }
+
     /// Whether no file is left.
     pub(super) fn is_empty(&self) -> bool {
         self.stamps.is_empty()

@@ -21,7 +21,7 @@ use crate::{
     node::{fetched::Fetched, publications::Publications, run_blocking, served_streams::Activity},
     problem::NodeProblem,
     storage::{
-        content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Root},
+        content::{Attributes, Content, ContentError, Extras, Fingerprint, Manifest, ManifestEntry, Patch, Root},
         deletion::{Proof, delete_file},
         store::{Entry, Publication, PublicationRow},
     },
@@ -101,7 +101,7 @@ impl Publications {
 /// Rebuilds the list of files of a folder that was published as `root`. The database does not name its empty folders,
 /// so they are looked up. The user may have left out some of them.
 fn rebuild_manifest(root: &Root, entries: Vec<Entry>, folder: &Path, fetched: &Fetched) -> Option<Vec<u8>> {
-    let listed = entries.into_iter().map(|it| ManifestEntry { path: it.name, root: it.root, len: it.fingerprint.len });
+    let listed = entries.into_iter().map(|it| ManifestEntry { len: it.len(), path: it.name, root: it.root });
     let manifest = Manifest::new(listed.collect()).ok()?;
     let choices = [(false, false), (true, false), (false, true), (true, true)];
     let mut filter = fetched.create_filter(folder).ok()?;
@@ -130,9 +130,15 @@ pub(super) struct Offered {
 
 impl Offered {
     /// Opens a published file.
-    fn open_file(&self, path: &Path, root: &Root, fingerprint: Fingerprint) -> Result<Arc<dyn Content>, ContentError> {
+    fn open_file(
+        &self,
+        path: &Path,
+        root: &Root,
+        fingerprint: Fingerprint,
+        patch: Option<Patch>,
+    ) -> Result<Arc<dyn Content>, ContentError> {
         *self.reading.lock() = Some((path.to_owned(), fingerprint));
-        self.publications.contents.outboards.open_source(path, root, fingerprint)
+        self.publications.contents.outboards.open_published(path, root, fingerprint, patch)
     }
 
     /// Opens a file of a folder. Of several files with the same content, some may have changed.
@@ -141,7 +147,7 @@ impl Offered {
         let (mut before, mut after) = (String::new(), lost().get(root).cloned().unwrap_or_default());
         let mut opened = None;
         while let Ok(Some(file)) = self.publications.node.store().next_entry_of(self.publication.row, root, &after) {
-            opened = Some(self.open_file(&file.path, root, file.fingerprint));
+            opened = Some(self.open_file(&file.path, root, file.fingerprint, file.patch));
             before = after;
             if let Some(Ok(_)) = opened {
                 break;
@@ -196,9 +202,9 @@ impl Offered {
 
 impl Catalogue for Offered {
     fn open(&self, root: &Root) -> Option<Result<Arc<dyn Content>, ContentError>> {
-        let Publication { metadata, path, fingerprint, .. } = &self.publication;
+        let Publication { metadata, path, fingerprint, patch, .. } = &self.publication;
         match (metadata.kind, metadata.root == *root) {
-            (Kind::File, true) => Some(self.open_file(path, root, *fingerprint)),
+            (Kind::File, true) => Some(self.open_file(path, root, *fingerprint, *patch)),
             (Kind::File, false) => None,
             (Kind::Collection, true) => Some(self.publications.open_manifest(&self.publication)),
             (Kind::Collection, false) => self.open_any(root),
@@ -273,6 +279,7 @@ mod tests {
                 path: folder.clone(),
                 copy: None,
                 fingerprint: source.fingerprint,
+                patch: None,
                 secret_key: [7; 32],
                 expiry_day: publications.node.today() + 20,
                 created: 1,

@@ -3,15 +3,18 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use super::scan::{Scan, look_at};
+use super::{
+    findings::Findings,
+    reading::{Reader, Reading},
+    scan::{Scan, ScannedFile, look_at},
+};
 use crate::{
     formats::codes::link::Kind,
     model::FileId,
     problem::{NextStep, NodeProblem},
     storage::{
-        content::{self, Attributes, Collection, ContentError, Fingerprint, KnownFiles, Outboards, Root},
+        content::{self, Attributes, Collection, CollectionError, ContentError, Fingerprint, Patch, Root},
         store::{Entry, Publication, Store, StoreError},
-        traces,
     },
 };
 
@@ -24,6 +27,7 @@ pub(super) struct Source {
     /// Total size of the files.
     pub(super) size: u64,
     pub(super) fingerprint: Fingerprint,
+    pub(super) patch: Option<Patch>,
     /// The file or folder that was read.
     pub(super) file: FileId,
     /// The files of a folder.
@@ -34,47 +38,46 @@ pub(super) struct Source {
     pub(super) change_times: Vec<i64>,
     /// Warnings for the user: files left out, and files that some users cannot fetch.
     pub(super) warnings: Vec<String>,
+    pub(super) findings: Findings,
 }
 
 impl Source {
-    /// Reads the files of a scan; of a folder, all but the `known` ones. `progress` gets the bytes read and the total, and may stop it.
+    /// Reads the files of a scan, which is published as `name`. `progress` gets the bytes read and the total, and may stop it.
     /// Blocks on the disk.
     pub(super) fn read(
         scan: &Scan,
-        outboards: &Outboards,
-        known: KnownFiles,
+        name: &str,
+        reader: &Reader<'_>,
         progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Self, NodeProblem> {
-        let total = scan.files().filter_map(|file| file.stamp).map(|stamp| stamp.len).sum();
+        let total = scan.measure();
         let progress = &mut |done| progress(done, total);
         let source = match &scan.folder {
-            Some(folder) => Self::read_folder(scan, folder.clone().with_known(known), outboards, progress)?,
-            None => Self::read_file(scan, outboards, progress)?,
+            Some(folder) => Self::read_folder(scan, folder.clone(), reader, progress)?,
+            None => Self::read_file(scan, name, reader, progress)?,
         };
-        outboards.sync().map_err(|error| NodeProblem::failed(error.to_string()))?;
+        reader.outboards.sync().map_err(failed)?;
         Ok(source)
-    }
-
-    /// Looks for places and names in its files. `path` is where it was read, and `name` its published name. Blocks on the disk.
-    pub(super) fn check_traces(&self, path: &Path, name: &str) -> traces::Report {
-        let files = self.entries.iter().map(|it| (it.name.clone(), it.path.clone()));
-        traces::check(&traces::name_files(path, name, files))
     }
 
     fn read_file(
         scan: &Scan,
-        outboards: &Outboards,
+        name: &str,
+        reader: &Reader<'_>,
         progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
     ) -> Result<Self, NodeProblem> {
         let (path, extras) = (scan.path.as_path(), scan.extras);
-        let hashed = content::hash_file(path, outboards, progress);
-        let hashed = hashed.map_err(|error| match error {
+        let file = ScannedFile { name, path, stamp: None };
+        let reading = reader.read(file, progress).map_err(|error| match error {
             ContentError::SourceChanged { .. } => {
                 NodeProblem::failed(format!("{} changed while the node read it", path.display()))
                     .next(suggest_copy(Some("wait until no program writes to it"), path))
             }
             error => failed(error),
         })?;
+        let mut findings = Findings::default();
+        findings.add(file, &reading);
+        let Reading::Shared { hashed, .. } = reading else { return Err(findings.explain_all_refused()) };
         // A link may have another name than the file it leads to.
         let whole = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let secret = hashed.secret.or_else(|| content::find_secret(&whole, &[]));
@@ -90,6 +93,8 @@ impl Source {
             len: hashed.len,
             size: hashed.len,
             fingerprint: hashed.fingerprint,
+            patch: hashed.patch,
+            findings,
             file: FileId { device: hashed.file.0, inode: hashed.file.1 },
             entries: Vec::new(),
             attributes: Vec::new(),
@@ -100,12 +105,23 @@ impl Source {
     fn read_folder(
         scan: &Scan,
         collection: Collection,
-        outboards: &Outboards,
+        reader: &Reader<'_>,
         progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
     ) -> Result<Self, NodeProblem> {
         let (path, (device, inode)) = (scan.path.as_path(), collection.id());
-        let hashed = collection.hash_files(Some(outboards), progress).map_err(failed)?;
-        outboards.keep_manifest(&hashed.manifest).map_err(failed)?;
+        let mut findings = Findings::default();
+        let hashed = reader.read_folder(scan, |mut readings| {
+            collection.hash_each(&mut |_| {
+                let (file, reading) = readings.take_next(progress)?;
+                findings.add(file, &reading);
+                Ok(if let Reading::Shared { hashed, .. } = reading { Some(hashed) } else { None })
+            })
+        });
+        let hashed = hashed.map_err(|error| match error {
+            CollectionError::Empty { .. } if !findings.refused.is_empty() => findings.explain_all_refused(),
+            error => failed(error),
+        })?;
+        reader.outboards.keep_manifest(&hashed.manifest).map_err(failed)?;
         let warnings = hashed.left_out.sentences(path);
         let attributes = hashed.files.iter().map(|file| Attributes::at(&file.path)).collect();
         let change_times = hashed.files.iter().map(|file| find_change_time(scan, &file.entry.path)).collect();
@@ -114,6 +130,7 @@ impl Source {
             path: file.path,
             root: file.entry.root,
             fingerprint: file.fingerprint,
+            patch: file.patch,
         });
         Ok(Self {
             root: hashed.root,
@@ -125,6 +142,8 @@ impl Source {
             attributes,
             change_times,
             warnings,
+            patch: None,
+            findings,
         })
     }
 }
@@ -167,15 +186,19 @@ fn failed(error: impl std::fmt::Display) -> NodeProblem {
 #[cfg(test)]
 impl Source {
     /// Scans and reads all of `path`.
-    pub(super) fn read_all(path: &Path, extras: content::Extras, outboards: &Outboards) -> Result<Self, NodeProblem> {
-        Self::read(&Scan::take(path, extras)?, outboards, KnownFiles::new(), &mut |_, _| ControlFlow::Continue(()))
+    pub(super) fn read_all(
+        path: &Path,
+        extras: content::Extras,
+        outboards: &content::Outboards,
+    ) -> Result<Self, NodeProblem> {
+        Self::read(&Scan::take(path, extras)?, "", &Reader::trusting(outboards), &mut |_, _| ControlFlow::Continue(()))
     }
 }
 
 /// Reads the saved files of a publication. A single file has the empty name.
 pub(super) fn read_files(store: &Store, publication: &Publication) -> Result<Vec<Entry>, StoreError> {
-    let Publication { row, path, metadata, fingerprint, .. } = publication.clone();
-    let file = Entry { name: String::new(), path, root: metadata.root, fingerprint };
+    let Publication { row, path, metadata, fingerprint, patch, .. } = publication.clone();
+    let file = Entry { name: String::new(), path, root: metadata.root, fingerprint, patch };
     if metadata.kind == Kind::File { Ok(vec![file]) } else { store.entries(row) }
 }
 
@@ -184,7 +207,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::storage::content::Extras;
+    use crate::storage::content::{Extras, Outboards};
 
     #[test]
     fn a_file_that_grows_can_be_published_as_a_copy() {
@@ -193,7 +216,7 @@ mod tests {
         fs::write(&log, vec![b'x'; 3 << 20]).unwrap();
         let outboards = Outboards::open(dir.path()).unwrap();
         let scan = Scan::take(&log, Extras::default()).unwrap();
-        let grown = Source::read(&scan, &outboards, Default::default(), &mut |_, _| {
+        let grown = Source::read(&scan, "log", &Reader::trusting(&outboards), &mut |_, _| {
             let mut log = fs::File::options().append(true).open(&log).unwrap();
             std::io::Write::write_all(&mut log, b"line").unwrap();
             ControlFlow::Continue(())

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-use super::ledger::SourceState;
+use super::ledger::{SourceState, Version};
 use crate::{
     formats::codes::link::Kind,
     storage::{
-        content::{self, ContentError, Fingerprint, Outboards, Root, Stamp},
+        content::{ContentError, Fingerprint, Outboards, Root, Stamp},
         store::{Entry, Publication, Store, StoreError},
+        traces::Cleaner,
     },
 };
 
@@ -53,23 +54,31 @@ impl EditedFiles {
 ///
 /// Also returns the sum of its files' ctimes.
 pub(super) fn check_source(
-    publication: &Publication,
+    version: &Version,
     store: &Store,
     outboards: &Outboards,
     edited: &EditedFiles,
 ) -> Result<(SourceState, i64), StoreError> {
-    let Publication { row, path, fingerprint, metadata, .. } = publication;
+    let publication @ Publication { row, path, fingerprint, patch, metadata, .. } = &version.publication;
+    let cleaner = Cleaner { keeps_time: version.choices.keeps_time, is_strict: version.is_strict() };
     let saved_times = store.change_times(*row)?;
     let mut times = Vec::new();
-    let mut check = |path: &Path, root: &Root, fingerprint: Fingerprint| {
+    let mut check = |file: &Entry| {
         let before = saved_times.get(times.len()).copied();
-        let checked = check_file(path, root, (fingerprint, before), outboards, edited);
+        let checked = check_file(file, before, cleaner, outboards, edited);
         times.push(checked.as_ref().map_or(before.unwrap_or_default(), |now| now.ctime_ns));
         checked.map(Stamp::fingerprint)
     };
+    let single = Entry {
+        name: String::new(),
+        path: path.clone(),
+        root: metadata.root,
+        fingerprint: *fingerprint,
+        patch: *patch,
+    };
     let state = match metadata.kind {
         Kind::Collection => check_folder(publication, store, check)?,
-        Kind::File => match check(path, &metadata.root, *fingerprint) {
+        Kind::File => match check(&single) {
             Ok(now) if now == *fingerprint => SourceState::Same,
             Ok(now) => store.set_touched(*row, now.mtime_ns, &[]).map(|()| SourceState::Same)?,
             Err(error) => SourceState::lost(&error),
@@ -84,14 +93,14 @@ pub(super) fn check_source(
 fn check_folder(
     publication: &Publication,
     store: &Store,
-    mut check: impl FnMut(&Path, &Root, Fingerprint) -> Result<Fingerprint, ContentError>,
+    mut check: impl FnMut(&Entry) -> Result<Fingerprint, ContentError>,
 ) -> Result<SourceState, StoreError> {
     let mut lost = Vec::new();
     let mut touched = Vec::new();
     let entries = store.entries(publication.row)?;
     let count = entries.len();
     for entry in entries {
-        match check(&entry.path, &entry.root, entry.fingerprint) {
+        match check(&entry) {
             Ok(now) if now == entry.fingerprint => {}
             Ok(fingerprint) => touched.push(Entry { fingerprint, ..entry }),
             Err(error) => lost.push((entry.name, error)),
@@ -110,11 +119,11 @@ fn check_folder(
     })
 }
 
-/// Returns the current stamp of a file that still matches `root`. Rebuilds a missing hash tree. Earlier releases saved no ctime.
+/// Returns the current stamp of a file that still matches `root`. Rebuilds a missing hash tree or patch. Earlier releases saved no ctime.
 fn check_file(
-    path: &Path,
-    root: &Root,
-    (expected, ctime_ns): (Fingerprint, Option<i64>),
+    file @ Entry { path, root, fingerprint: expected, patch, .. }: &Entry,
+    ctime_ns: Option<i64>,
+    cleaner: Cleaner,
     outboards: &Outboards,
     edited: &EditedFiles,
 ) -> Result<Stamp, ContentError> {
@@ -130,11 +139,25 @@ fn check_file(
     if edited.is(path, root, found) {
         return Err(changed("its content is different"));
     }
-    let is_untouched = found.fingerprint() == expected && ctime_ns.is_none_or(|before| before == found.ctime_ns);
-    if is_untouched && outboards.has_tree(root, found.len) {
+    let is_untouched = found.fingerprint() == *expected && ctime_ns.is_none_or(|before| before == found.ctime_ns);
+    if is_untouched && outboards.can_serve(root, file.len(), *patch) {
         return Ok(found);
     }
-    if content::hash_file(path, outboards, &mut |_| std::ops::ControlFlow::Continue(()))?.root != *root {
+    if let Err(ContentError::OutboardDamaged { .. }) = outboards.open_patched(path, *patch) {
+        // The same original gives the same patch.
+        cleaner.clean(path, outboards)?;
+    }
+    let is_same = match outboards.hash_patched(path, *patch, &mut |_| std::ops::ControlFlow::Continue(())) {
+        Ok(hashed) => hashed.root == *root,
+        // Its patch does not fit any more.
+        Err(ContentError::SourceChanged { .. } | ContentError::OutboardDamaged { .. })
+            if Stamp::read(path).is_ok_and(|now| now == found) =>
+        {
+            false
+        }
+        Err(error) => return Err(error),
+    };
+    if !is_same {
         edited.insert(path, root, found);
         return Err(changed("its content is different"));
     }
@@ -148,6 +171,12 @@ mod tests {
     use std::fs::{self, File};
     use std::time::{Duration, UNIX_EPOCH};
 
+    use crate::storage::content;
+
+    fn describe(path: &Path, root: Root, fingerprint: Fingerprint) -> Entry {
+        Entry { name: String::new(), path: path.to_owned(), root, fingerprint, patch: None }
+    }
+
     #[test]
     fn a_file_that_keeps_its_size_and_date_has_changed_too() {
         let dir = tempfile::tempdir().unwrap();
@@ -160,8 +189,8 @@ mod tests {
         let before = write("old");
         // The system's clock for files ticks only every few milliseconds.
         assert!((0..1_000_000).any(|_| write("new") != before));
-        let expected = (before.fingerprint(), Some(before.ctime_ns));
-        check_file(&path, blake3::hash(b"old").as_bytes(), expected, &outboards, &EditedFiles::default()).unwrap_err();
+        let file = describe(&path, blake3::hash(b"old").into(), before.fingerprint());
+        check_file(&file, Some(before.ctime_ns), Cleaner::default(), &outboards, &EditedFiles::default()).unwrap_err();
     }
 
     #[test]
@@ -174,7 +203,15 @@ mod tests {
             fs::write(&path, vec![1; len]).unwrap();
             let hash = || content::hash_file(&path, &outboards, &mut |_| std::ops::ControlFlow::Continue(())).unwrap();
             let hashed = hash();
-            let check = || check_file(&path, &hashed.root, (hashed.fingerprint, None), &outboards, &edited);
+            let check = || {
+                check_file(
+                    &describe(&path, hashed.root, hashed.fingerprint),
+                    None,
+                    Cleaner::default(),
+                    &outboards,
+                    &edited,
+                )
+            };
             assert_eq!(check().unwrap().fingerprint(), hashed.fingerprint);
             let set_date = |seconds| {
                 let file = File::options().write(true).open(&path).unwrap();
@@ -192,7 +229,14 @@ mod tests {
             check().unwrap_err();
             // The user publishes the edited file.
             let second = hash();
-            check_file(&path, &second.root, (second.fingerprint, None), &outboards, &edited).unwrap();
+            check_file(
+                &describe(&path, second.root, second.fingerprint),
+                None,
+                Cleaner::default(),
+                &outboards,
+                &edited,
+            )
+            .unwrap();
             check().unwrap_err();
             fs::write(&path, vec![1; len]).unwrap();
             set_date(3);

@@ -48,6 +48,7 @@ fn write_file(node: &Node, path: std::path::PathBuf, name: &str, bytes: &[u8]) -
         path,
         copy: None,
         fingerprint: hashed.fingerprint,
+        patch: None,
         secret_key: [7; 32],
         expiry_day: node.service.publications.node.today() + 20,
         created: 1,

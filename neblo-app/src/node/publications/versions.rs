@@ -20,7 +20,6 @@ use crate::{
     storage::{
         mount::Drive,
         store::{Publication, Store},
-        traces::Sorts,
     },
 };
 
@@ -64,7 +63,7 @@ impl Version {
 
     /// Whether a new version of its path with these options may take it back, or end its copies.
     pub(super) fn may_end_with(&self, options: &PublishRequest) -> bool {
-        let is_always_replaced = self.original.is_some() || self.choices.follow || self.choices.is_later;
+        let is_always_replaced = self.is_strict() || self.choices.follow || self.choices.is_later;
         let is_replaced = options.again || options.replace || options.follow || options.clean || options.is_unlisted();
         is_always_replaced || is_replaced || options.no_copies || options.no_dates && !self.choices.no_dates
     }
@@ -120,6 +119,8 @@ impl Versions {
             options.name = Some(publication.metadata.name.clone());
             options.allow_weak |= publication.allow_weak;
             (options.hidden, options.secrets, options.follow) = (choices.hidden, choices.secrets, choices.follow);
+            options.no_clean |= choices.no_clean && !options.clean;
+            options.dates |= choices.wants_dates && !choices.no_dates;
         }
         let mut kept = Vec::new();
         if let Some(last) = last {
@@ -131,17 +132,13 @@ impl Versions {
                 options.tags.push((UNLISTED_TAG.0.to_owned(), UNLISTED_TAG.1.to_owned()));
                 kept.push(write_warning("unlisted, as before", &NextStep::List));
             }
-            if last.is_cleaned() && !options.no_clean && !options.clean {
+            if last.is_strict() && !options.no_clean && !options.clean {
                 options.clean = true;
                 kept.push(write_warning("cleaned, as before", &NextStep::StopCleaning));
             }
-            if last.choices.keeps_time && options.clean && options.keep_time.is_none() {
+            if last.choices.keeps_time && options.cleans() && options.keep_time.is_none() {
                 options.keep_time = Some(true);
                 kept.push(write_warning("with the time taken, as before", &NextStep::RemoveTimeTaken));
-            }
-            if last.choices.no_dates && !options.dates && !options.no_dates && !options.clean {
-                options.no_dates = true;
-                kept.push(write_warning("without dates, as before", &NextStep::TellDates));
             }
             if last.choices.no_copies && !options.copies && !options.no_copies {
                 options.no_copies = true;
@@ -152,7 +149,7 @@ impl Versions {
                 kept.push(write_warning("for the next batch, as before", &NextStep::PublishNow));
             }
         }
-        options.no_dates |= options.clean;
+        options.no_dates |= !options.dates;
         if options.is_later() && self.iter().any(|it| !it.choices.is_later) {
             return Err(explain_published_openly());
         }
@@ -161,14 +158,8 @@ impl Versions {
         Ok(kept.into_iter().filter_map(|how| Some(format!("{} stays {how}", name?))).collect())
     }
 
-    /// Begins the choices of a new version. It is followed if the last one was. `warned` are the traces that its user has been warned of.
-    pub(super) fn begin_choices(
-        &self,
-        options: &PublishRequest,
-        metadata: &Metadata,
-        warned: Sorts,
-        rng: &mut impl Rng,
-    ) -> Choices {
+    /// Begins the choices of a new version. It is followed if the last one was.
+    pub(super) fn begin_choices(&self, options: &PublishRequest, metadata: &Metadata, rng: &mut impl Rng) -> Choices {
         let mut earlier = Vec::new();
         for before in self.iter().rev() {
             // The root of an unlisted version would let everybody fetch it.
@@ -185,17 +176,19 @@ impl Versions {
         let is_listed = !metadata.is_unlisted();
         let follow = is_listed && (options.follow || same_name().any(|it| it.follow));
         let signer = same_name().filter_map(|it| it.signer.clone()).max_by_key(|it| it.number).filter(|_| is_listed);
-        let withheld = self.find_last(options).filter(|_| !options.clean).map_or(Sorts::ALL, |it| it.choices.withheld);
         Choices {
             follow,
             declined: !is_listed || self.iter().any(|it| it.choices.declined),
             no_dates: options.no_dates,
+            wants_dates: !options.no_dates,
+            no_clean: !options.cleans(),
+            is_strict: options.clean,
+            keeps_time: options.cleaner().is_some_and(|cleaner| cleaner.keeps_time),
             no_copies: options.no_copies,
             is_later: options.is_later(),
             has_previews: is_listed && metadata.kind == Kind::Collection,
             hidden: options.hidden,
             secrets: options.secrets,
-            withheld: withheld.without(warned),
             earlier,
             signer: signer.or_else(|| follow.then(|| Signer::random(rng))),
             ..Choices::default()
@@ -226,11 +219,12 @@ impl Versions {
                     "the earlier version of {name}, {how}, is no longer shared; anybody who has fetched it keeps it"
                 ))
             };
-            match (before.original.is_some(), now.original.is_some()) {
+            match (before.is_strict(), now.is_strict()) {
+                (false, true) if before.is_cleaned() => Some(warn("which was cleaned less strictly")),
                 (false, true) => Some(warn("which was not cleaned")),
                 _ if has_name && now.is_unlisted() && !before.is_unlisted() => Some(warn("which was listed")),
-                (is_copy, _) => {
-                    (has_name && (is_copy || again || now.choices.follow || before.choices.is_later)).then_some(None)
+                (is_strict, _) => {
+                    (has_name && (is_strict || again || now.choices.follow || before.choices.is_later)).then_some(None)
                 }
             }
         };
@@ -244,7 +238,7 @@ pub(super) fn prepare_for_batch(options: &mut PublishRequest) -> Result<(), Node
     let why = match () {
         () if !options.is_later() => return Ok(()),
         () if options.is_unlisted() || options.no_copies => "a keeper must hold and list it",
-        () if options.dates => "the dates of its files would tell when you handed it over",
+        () if options.dates && !options.no_dates => "the dates of its files would tell when you handed it over",
         () => {
             options.no_dates = true;
             return Ok(());

@@ -38,8 +38,8 @@ impl Publications {
         let mut rng = self.node.rng();
         let read = move |store: &Store| {
             let files = store.entries(row)?.into_iter();
-            let files = files.filter(|file| file.fingerprint.len > 0 && !changes.is_withdrawn(&file.root));
-            Ok(files.choose(&mut rng).map(|file| (file.root, file.fingerprint.len)))
+            let files = files.filter(|file| file.len() > 0 && !changes.is_withdrawn(&file.root));
+            Ok(files.choose(&mut rng).map(|file| (file.root, file.len())))
         };
         let file = self.node.store().run(read).await.map_err(|_| VisitError::Unreachable)?;
         let version = self.executor.inspect(row, |slot| slot.record.version.clone());

@@ -1,7 +1,6 @@
 //! Folders on disk as collections.
 
 use std::{
-    collections::BTreeMap,
     fs,
     ops::ControlFlow,
     path::{Path, PathBuf},
@@ -10,8 +9,8 @@ use std::{
 use neblo_platform::{attributes::is_hidden, file_id::identify};
 
 use super::{
-    ContentError, Fingerprint, Foreign, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Reason,
-    Root, consume, find_secret_folder, hash_with, is_partial, litter::is_likely_litter,
+    ContentError, Fingerprint, Foreign, Hashed, LeftOut, Manifest, ManifestEntry, ManifestError, Outboards, Patch,
+    Reason, Root, consume, find_secret_folder, hash_with, is_partial, litter::is_likely_litter,
 };
 use crate::formats::names::check_relative_path;
 
@@ -52,7 +51,6 @@ impl Extras {
             empty_folders: Vec::new(),
             left_out: LeftOut::default(),
             extras: self,
-            known: KnownFiles::new(),
         };
         let mut entry_count = 0usize;
         let mut folders = vec![(String::new(), dir.to_owned())];
@@ -132,11 +130,7 @@ pub(crate) struct Collection {
     /// Device and inode number of the folder. Its path may lead to another one later.
     id: (u64, u64),
     extras: Extras,
-    known: KnownFiles,
 }
-
-/// Files whose content is known as long as their fingerprints stay the same, by path on disk.
-pub(crate) type KnownFiles = BTreeMap<PathBuf, (Root, Fingerprint)>;
 
 /// One hashed file of a collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -147,6 +141,7 @@ pub(crate) struct CollectionFile {
     pub path: PathBuf,
     /// Fingerprint when it was hashed.
     pub fingerprint: Fingerprint,
+    pub patch: Option<Patch>,
 }
 
 /// The reason why a folder cannot be published.
@@ -234,11 +229,6 @@ impl Collection {
         self.id
     }
 
-    /// Does not read these files again unless they have changed. They hold no secrets, or those may be published.
-    pub(crate) fn with_known(self, known: KnownFiles) -> Self {
-        Self { known, ..self }
-    }
-
     /// Hashes all files without saving hash trees, for comparisons.
     pub(crate) fn hash_only(
         self,
@@ -247,37 +237,47 @@ impl Collection {
         self.hash_files(None, progress)
     }
 
-    /// Hashes like [`hash`](Self::hash), without a copy of the paths. It saves hash trees only if `outboards` is given.
+    /// Hashes all files as they are. It saves hash trees only if `outboards` is given.
     pub(crate) fn hash_files(
-        mut self,
+        self,
         outboards: Option<&Outboards>,
         progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
+    ) -> Result<HashedCollection, CollectionError> {
+        let mut read_before = 0u64;
+        self.hash_each(&mut |path| {
+            let hashed = hash_with(path, outboards, &mut |read| progress(read_before.saturating_add(read)))?;
+            read_before = read_before.saturating_add(hashed.len);
+            Ok(Some(hashed))
+        })
+    }
+
+    /// Calls `hash` once for each file, in the order of their names. The collection lacks those for which that returns `None`.
+    pub(crate) fn hash_each(
+        mut self,
+        hash: &mut dyn FnMut(&Path) -> Result<Option<Hashed>, ContentError>,
     ) -> Result<HashedCollection, CollectionError> {
         // Manifests are sorted, and each file is matched with its entry by position.
         self.files.sort();
         let mut entries = Vec::with_capacity(self.files.len());
         let mut sources = Vec::with_capacity(self.files.len());
         let mut left_out = self.left_out;
-        let mut read_before = 0u64;
         let folder = fs::canonicalize(&self.dir).map_err(|e| ContentError::read("list", &self.dir, e))?;
         for (relative, path) in self.files {
+            let hashed = hash(&path);
             // The walk found no link there, but hashing may come hours later.
             if fs::canonicalize(&path).is_ok_and(|found| found != folder.join(&relative)) {
                 left_out.add(Reason::Link, &path);
                 continue;
             }
-            let known = outboards.and_then(|outboards| find_known(&self.known, &path, outboards));
-            let hashed = match known
-                .map_or_else(|| hash_with(&path, outboards, &mut |read| progress(read_before.saturating_add(read))), Ok)
-            {
-                Ok(hashed) => hashed,
+            let hashed = match hashed {
+                Ok(Some(hashed)) => hashed,
+                Ok(None) => continue,
                 Err(error) if error.is_about(&path) => {
                     left_out.add(if error.is_change() { Reason::Changing } else { Reason::Unreadable }, &path);
                     continue;
                 }
                 Err(error) => return Err(error.into()),
             };
-            read_before = read_before.saturating_add(hashed.len);
             // Another folder may have had this name while the file was opened.
             let id_at = |path: &Path| identify(path).ok();
             if id_at(&path) != Some(hashed.file) {
@@ -292,7 +292,7 @@ impl Collection {
                 continue;
             }
             entries.push(ManifestEntry { path: relative, root: hashed.root, len: hashed.len });
-            sources.push((path, hashed.fingerprint));
+            sources.push((path, hashed.fingerprint, hashed.patch));
         }
         if entries.is_empty() {
             let why = left_out.sentences(&self.dir);
@@ -302,18 +302,14 @@ impl Collection {
         let (manifest, size) = (listed.encode()?, listed.size());
         let mut files = Vec::with_capacity(sources.len());
         let pairs = consume(listed.into_files()).zip(consume(sources));
-        files.extend(pairs.map(|(entry, (path, fingerprint))| CollectionFile { entry, path, fingerprint }));
+        files.extend(pairs.map(|(entry, (path, fingerprint, patch))| CollectionFile {
+            entry,
+            path,
+            fingerprint,
+            patch,
+        }));
         Ok(HashedCollection { root: *blake3::hash(&manifest).as_bytes(), manifest, size, files, left_out })
     }
-}
-
-/// The result of an earlier hashing of this file, if it still holds.
-fn find_known(known: &KnownFiles, path: &Path, outboards: &Outboards) -> Option<Hashed> {
-    let (root, fingerprint) = *known.get(path)?;
-    let found = fs::metadata(path).ok()?;
-    let holds = Fingerprint::of(&found) == fingerprint && outboards.has_tree(&root, fingerprint.len);
-    let file = identify(path).ok()?;
-    holds.then_some(Hashed { root, len: fingerprint.len, fingerprint, file, secret: None })
 }
 
 #[cfg(test)]
@@ -349,29 +345,6 @@ mod tests {
         assert_eq!(hashed.size, 6);
         assert_eq!(manifest.files().last().unwrap().root, *blake3::hash(b"two").as_bytes());
         assert_eq!(hashed.left_out.count(Reason::Hidden), 1);
-    }
-
-    #[test]
-    fn of_a_new_version_only_changed_files_are_read() {
-        let dir = tempfile::tempdir().unwrap();
-        let outboards = Outboards::open(dir.path()).unwrap();
-        let folder = dir.path().join("photos");
-        ["a", "b"].iter().for_each(|name| write(&folder, name, "one"));
-        let walk = || Extras::default().walk(&folder).unwrap();
-        let first = walk().clone().hash_files(Some(&outboards), &mut |_| ControlFlow::Continue(())).unwrap();
-        let known = first.files.iter().map(|file| (file.path.clone(), (file.entry.root, file.fingerprint)));
-        let known: KnownFiles = known.collect();
-        write(&folder, "b", "another");
-        let mut read = Vec::new();
-        let second = walk().with_known(known).clone().hash_files(Some(&outboards), &mut |bytes| {
-            read.push(bytes);
-            ControlFlow::Continue(())
-        });
-        let second = second.unwrap();
-        assert_eq!(second.files[0], first.files[0]);
-        assert_eq!(second.files[1].entry.root, *blake3::hash(b"another").as_bytes());
-        // The three bytes of the first file count as read.
-        assert!(!read.is_empty() && read.iter().all(|bytes| *bytes >= 3), "{read:?}");
     }
 
     #[cfg(unix)]

@@ -35,10 +35,10 @@ pub(crate) enum ContentError {
         /// The detected change.
         what: &'static str,
     },
-    /// The stored hash tree does not match the root.
-    #[error("the hash tree {} is damaged or missing; publish {} again to rebuild it", outboard.display(), path.display())]
+    /// The stored hash tree does not match the root, or a patch cannot be read.
+    #[error("the hash tree or patch {} is damaged or missing; publish {} again to rebuild it", outboard.display(), path.display())]
     OutboardDamaged {
-        /// The hash tree's file.
+        /// Its file.
         outboard: PathBuf,
         /// The published file.
         path: PathBuf,
@@ -76,7 +76,7 @@ pub(crate) enum ContentError {
 
 impl ContentError {
     /// Converts an error from opening or reading a file.
-    pub(super) fn read(doing: &'static str, path: &Path, source: io::Error) -> Self {
+    pub(crate) fn read(doing: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_owned();
         match source.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => Self::NotFound { path },
@@ -89,8 +89,16 @@ impl ContentError {
         }
     }
 
+    /// Rewords an error for a file that is published.
+    pub(super) fn of_published(self) -> Self {
+        match self {
+            Self::NotFound { path } => Self::SourceGone { path },
+            other => other,
+        }
+    }
+
     /// A published file that differs from its publication.
-    pub(super) fn changed(path: &Path, what: &'static str) -> Self {
+    pub(crate) fn changed(path: &Path, what: &'static str) -> Self {
         Self::SourceChanged { path: path.to_owned(), what }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    io::{self, BufReader, BufWriter, Read, Write},
+    io::{self, BufReader, BufWriter, Read, Seek, Write},
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
@@ -17,7 +17,7 @@ use neblo_platform::{
 use tempfile::NamedTempFile;
 
 use super::{
-    Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Positioned, Root, SourceFile,
+    Content, ContentError, Fingerprint, MAX_CONTENT_LEN, Manifest, MemoryContent, Patch, Positioned, Root, SourceFile,
     archive, secret, sparse::SparseReader, tree,
 };
 use crate::storage::deletion::{Proof, delete_file};
@@ -30,7 +30,8 @@ const BUFFER: usize = 256 * 1024;
 pub(super) const IN_MEMORY: u64 = 1 << 20;
 
 /// The data that a node needs to serve publications, besides the files themselves. `<root>.obao4` holds a hash tree, and
-/// `<root>.manifest` the list of files of a collection. `<root>.thumbnail` is the thumbnail of a photo.
+/// `<root>.manifest` the list of files of a collection. `<root>.thumbnail` is the thumbnail of a photo, and `<id>.patch` the
+/// [patch](Patch) of a cleaned file.
 #[derive(Debug, Clone)]
 pub(crate) struct Outboards {
     dir: PathBuf,
@@ -50,7 +51,7 @@ impl Outboards {
     }
 
     /// Creates a temporary file, and the folder if the user deleted it.
-    fn create_temporary(&self) -> io::Result<NamedTempFile> {
+    pub(super) fn create_temporary(&self) -> io::Result<NamedTempFile> {
         let _exists = fs::create_dir(&self.dir).and_then(|()| make_folder_private(&self.dir));
         tempfile::Builder::new().prefix(".tmp-").tempfile_in(&self.dir)
     }
@@ -76,6 +77,71 @@ impl Outboards {
         len <= IN_MEMORY || File::open(self.path(root)).is_ok()
     }
 
+    pub(super) fn patch_path(&self, id: &Root) -> PathBuf {
+        self.dir.join(format!("{}.patch", hex::encode(id)))
+    }
+
+    pub(super) fn explain_write(&self, error: io::Error) -> ContentError {
+        ContentError::read("write to", &self.dir, error)
+    }
+
+    /// Whether the hash tree and the patch of a published file are there.
+    pub(crate) fn can_serve(&self, root: &Root, len: u64, patch: Option<Patch>) -> bool {
+        self.has_tree(root, len) && patch.is_none_or(|patch| self.patch_path(&patch.id).is_file())
+    }
+
+    /// Does the same as [`hash_file`] for what others get of a file. Fails if a patch was made for other bytes.
+    pub(crate) fn hash_patched(
+        &self,
+        path: &Path,
+        patch: Option<Patch>,
+        progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
+    ) -> Result<Hashed, ContentError> {
+        let Some(Patch { len, .. }) = patch else { return hash_file(path, self, progress) };
+        let mut file = self.open_patched(path, patch)?;
+        let fingerprint = fingerprint_of(path, &file.original)?;
+        let failed = |error| explain(path, path, error);
+        if !file.has_same_dropped_bytes(fingerprint.len).map_err(failed)? {
+            return Err(ContentError::changed(path, "its content is different"));
+        }
+        let mut beginning = Vec::new();
+        file.by_ref().take(secret::SEARCH_LEN as u64).read_to_end(&mut beginning).map_err(failed)?;
+        let secret = secret::find_secret(path, &beginning);
+        file.rewind().map_err(failed)?;
+        let root = match len > IN_MEMORY {
+            true => save_tree(path, &mut file, len, self, progress)?,
+            false => blake3::hash(&read_short(path, &mut file)?).into(),
+        };
+        if fingerprint_of(path, &file.original)? != fingerprint {
+            return Err(changed_while_read(path));
+        }
+        Ok(Hashed { root, len, fingerprint, patch, file: identify_open(&file.original).map_err(failed)?, secret })
+    }
+
+    /// Does the same as [`open_source`](Self::open_source) for a file that may have a patch.
+    pub(crate) fn open_published(
+        &self,
+        path: &Path,
+        root: &Root,
+        fingerprint: Fingerprint,
+        patch: Option<Patch>,
+    ) -> Result<Arc<dyn Content>, ContentError> {
+        let Some(Patch { len, .. }) = patch else { return self.open_source(path, root, fingerprint) };
+        let file = self.open_patched(path, patch).map_err(ContentError::of_published)?;
+        let found = fingerprint_of(path, &file.original)?;
+        if found.len != fingerprint.len {
+            return Err(ContentError::changed(path, "its length is different"));
+        }
+        // Slices would not show a change in what the patch drops.
+        if found != fingerprint && self.hash_patched(path, patch, &mut |_| ControlFlow::Continue(()))?.root != *root {
+            return Err(ContentError::changed(path, "its content is different"));
+        }
+        match len > IN_MEMORY {
+            true => Ok(Arc::new(SourceFile::open_patched(path, root, fingerprint, file, &self.path(root))?)),
+            false => load_short(path, file, root),
+        }
+    }
+
     /// Opens the published file of `root`. `fingerprint` is from the time of publishing. Blocks on the disk.
     pub(crate) fn open_source(
         &self,
@@ -86,16 +152,8 @@ impl Outboards {
         if fingerprint.len > IN_MEMORY {
             return Ok(Arc::new(SourceFile::open(path, root, fingerprint, &self.path(root))?));
         }
-        let data = match open_regular(path) {
-            Ok((file, _)) => read_short(path, &file)?,
-            Err(ContentError::NotFound { path }) => return Err(ContentError::SourceGone { path }),
-            Err(error) => return Err(error),
-        };
-        let content = MemoryContent::new(data);
-        if content.root() != *root {
-            return Err(ContentError::changed(path, "its content is different"));
-        }
-        Ok(Arc::new(content))
+        let (file, _) = open_regular(path).map_err(ContentError::of_published)?;
+        load_short(path, file, root)
     }
 
     /// Path of the manifest of collection `root`.
@@ -149,9 +207,9 @@ impl Outboards {
         persist(file, &self.thumbnail_path(root), Durability::Lazy)
     }
 
-    /// Deletes the tree, the manifest and the thumbnail of `root`, if any.
+    /// Deletes the tree, the manifest, the thumbnail and the patch with this hash, if any.
     pub(crate) fn remove(&self, root: &Root) -> Result<(), ContentError> {
-        for path in [self.path(root), self.manifest_path(root), self.thumbnail_path(root)] {
+        for path in [self.path(root), self.manifest_path(root), self.thumbnail_path(root), self.patch_path(root)] {
             match delete_file(&path, Proof::Scratch) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(ContentError::read("remove", &path, error));
@@ -176,7 +234,7 @@ impl Outboards {
             let wanted = name
                 .to_str()
                 .and_then(|name| {
-                    [".obao4", ".manifest", ".thumbnail"].into_iter().find_map(|end| name.strip_suffix(end))
+                    [".obao4", ".manifest", ".thumbnail", ".patch"].into_iter().find_map(|end| name.strip_suffix(end))
                 })
                 .is_some_and(|hex| hex::decode_to_slice(hex, &mut root).is_ok() && keep(&root));
             if !wanted {
@@ -201,6 +259,8 @@ pub(crate) struct Hashed {
     pub len: u64,
     /// Fingerprint of the file when it was read.
     pub fingerprint: Fingerprint,
+    /// Root and length are those of what this makes of the file.
+    pub patch: Option<Patch>,
     /// Device and inode number of the file that was read. Its path may lead to another one by now.
     pub file: (u64, u64),
     /// Kind of secret that the file seems to hold.
@@ -233,7 +293,7 @@ pub(super) fn hash_with(
     } else {
         hash_long(path, &file, before, outboards, progress)?
     };
-    Ok(Hashed { root, len: before.len, fingerprint: before, file: id, secret })
+    Ok(Hashed { root, len: before.len, fingerprint: before, patch: None, file: id, secret })
 }
 
 /// Hashes a file that fits in memory. Returns the root, and the kind of secret that the file seems to hold.
@@ -268,7 +328,7 @@ fn hash_long(
     Positioned(file).read_exact_at(0, &mut beginning).map_err(|e| explain(path, path, e))?;
     let secret = find_secret(path, &beginning, &Positioned(file), progress)?;
     let root = match outboards {
-        Some(outboards) => save_tree(path, file, before.len, outboards, progress)?,
+        Some(outboards) => save_tree(path, &mut SparseReader::new(file), before.len, outboards, progress)?,
         None => hash_open(file, progress).map_err(|e| explain(path, path, e))?.0,
     };
     if fingerprint_of(path, file)? != before {
@@ -291,17 +351,26 @@ fn find_secret(
 }
 
 /// Reads a file of at most [`IN_MEMORY`] bytes. It reads one byte more from a longer file, so that the caller notices.
-fn read_short(path: &Path, file: &File) -> Result<Vec<u8>, ContentError> {
+fn read_short(path: &Path, file: impl Read) -> Result<Vec<u8>, ContentError> {
     let mut data = Vec::new();
     let limit = IN_MEMORY.saturating_add(1);
     file.take(limit).read_to_end(&mut data).map_err(|e| ContentError::read("read", path, e))?;
     Ok(data)
 }
 
+/// Reads a short file for serving.
+fn load_short(path: &Path, file: impl Read, root: &Root) -> Result<Arc<dyn Content>, ContentError> {
+    let content = MemoryContent::new(read_short(path, file)?);
+    if content.root() != *root {
+        return Err(ContentError::changed(path, "its content is different"));
+    }
+    Ok(Arc::new(content))
+}
+
 /// Hashes a file and saves its hash tree. [`Outboards::sync`] makes that durable.
 fn save_tree(
     path: &Path,
-    file: &File,
+    file: &mut dyn Read,
     len: u64,
     outboards: &Outboards,
     progress: &mut dyn FnMut(u64) -> ControlFlow<()>,
@@ -309,7 +378,7 @@ fn save_tree(
     let dir = &outboards.dir;
     let temporary = outboards.create_temporary().map_err(|e| ContentError::read("write to", dir, e))?;
     let mut writer = BufWriter::with_capacity(BUFFER, temporary);
-    let inner = BufReader::with_capacity(BUFFER, SparseReader::new(file));
+    let inner = BufReader::with_capacity(BUFFER, file);
     let mut reader = Counting { inner, count: 0, reported: 0, progress };
     let hashed = outboard_post_order(&mut reader, tree(len), &mut writer);
     let root = hashed.map_err(|e| explain(path, dir, e))?;
@@ -320,7 +389,8 @@ fn save_tree(
     Ok(root)
 }
 
-fn open_regular(path: &Path) -> Result<(File, Fingerprint), ContentError> {
+/// Opens a file, and reads its fingerprint.
+pub(crate) fn open_regular(path: &Path) -> Result<(File, Fingerprint), ContentError> {
     // Checked before opening, because opening a pipe would wait for its other end.
     let metadata = fs::metadata(path).map_err(|e| ContentError::read("read", path, e))?;
     if !metadata.is_file() {

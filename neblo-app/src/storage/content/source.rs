@@ -13,7 +13,7 @@ use bao_tree::io::{
     sync::{Outboard, ReadAt, encode_ranges_validated, outboard_post_order},
 };
 
-use super::{BLOCK, ContentError, IN_MEMORY, Positioned, Root, chunks, is_window, tree};
+use super::{BLOCK, ContentError, IN_MEMORY, PatchedFile, Positioned, Root, chunks, is_window, tree};
 
 /// Content that can be served in slices. Methods may block on the disk.
 pub(crate) trait Content: Send + Sync + 'static {
@@ -54,7 +54,7 @@ fn mtime_ns(metadata: &Metadata) -> i64 {
 #[derive(Debug)]
 pub(crate) struct SourceFile {
     path: PathBuf,
-    file: File,
+    file: PatchedFile,
     fingerprint: Fingerprint,
     outboard_path: PathBuf,
     outboard: PostOrderOutboard<Positioned<File>>,
@@ -72,10 +72,22 @@ impl SourceFile {
     ) -> Result<Self, ContentError> {
         check_length(path, fingerprint.len)?;
         let file = File::open(path).map_err(|e| gone(path, e))?;
+        Self::open_patched(path, root, fingerprint, PatchedFile::whole(file, fingerprint.len), outboard)
+    }
+
+    /// Does the same for a `file` that is open.
+    pub(super) fn open_patched(
+        path: &Path,
+        root: &Root,
+        fingerprint: Fingerprint,
+        mut file: PatchedFile,
+        outboard: &Path,
+    ) -> Result<Self, ContentError> {
+        let len = file.len();
         let hashes = match File::open(outboard) {
             Ok(hashes) => hashes,
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(ContentError::read("open", outboard, e)),
-            Err(_) if fingerprint.len <= IN_MEMORY => build_tree(path, &file, root, fingerprint.len)?,
+            Err(_) if len <= IN_MEMORY => build_tree(path, &mut file, root, len)?,
             Err(_) => {
                 return Err(ContentError::OutboardDamaged { outboard: outboard.to_owned(), path: path.to_owned() });
             }
@@ -85,13 +97,13 @@ impl SourceFile {
             file,
             fingerprint,
             outboard_path: outboard.to_owned(),
-            outboard: PostOrderOutboard { root: (*root).into(), tree: tree(fingerprint.len), data: Positioned(hashes) },
+            outboard: PostOrderOutboard { root: (*root).into(), tree: tree(len), data: Positioned(hashes) },
         })
     }
 }
 
 /// Builds the hash tree of a short file, because [`hash_file`](super::hash_file) saves none.
-fn build_tree(path: &Path, file: &File, root: &Root, len: u64) -> Result<File, ContentError> {
+fn build_tree(path: &Path, file: &mut PatchedFile, root: &Root, len: u64) -> Result<File, ContentError> {
     let mut hashes = tempfile::tempfile().map_err(|e| ContentError::read("write to", &std::env::temp_dir(), e))?;
     let found = outboard_post_order(file, tree(len), &mut hashes).map_err(|e| ContentError::read("read", path, e))?;
     if found.as_bytes() != root {
@@ -113,10 +125,7 @@ fn check_length(path: &Path, len: u64) -> Result<(), ContentError> {
 }
 
 fn gone(path: &Path, error: io::Error) -> ContentError {
-    match ContentError::read("open", path, error) {
-        ContentError::NotFound { path } => ContentError::SourceGone { path },
-        other => other,
-    }
+    ContentError::read("open", path, error).of_published()
 }
 
 impl Content for SourceFile {
@@ -125,12 +134,12 @@ impl Content for SourceFile {
     }
 
     fn len(&self) -> u64 {
-        self.fingerprint.len
+        self.file.len()
     }
 
     fn encode(&self, range: Range<u64>, out: &mut Vec<u8>) -> Result<(), ContentError> {
         check_length(&self.path, self.fingerprint.len)?;
-        encode(Positioned(&self.file), &self.outboard, range, out).map_err(|e| match e {
+        encode(&self.file, &self.outboard, range, out).map_err(|e| match e {
             Failure::Range(e) => e,
             Failure::Leaf => ContentError::changed(&self.path, "its content is different"),
             Failure::Parent => {

@@ -10,7 +10,7 @@ use super::{Store, StoreError, encode_path};
 use crate::{
     formats::{cbor, metadata::Metadata},
     storage::{
-        content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Root},
+        content::{Attributes, Fingerprint, MAX_ATTRIBUTES, MAX_FILES, Patch, Root},
         deletion::Sighting,
     },
 };
@@ -34,6 +34,8 @@ pub(crate) struct Publication {
     pub copy: Option<PathBuf>,
     /// Fingerprint when the file was hashed. It is unused for a folder.
     pub fingerprint: Fingerprint,
+    /// Cleans the file while it is served.
+    pub patch: Option<Patch>,
     /// X25519 secret key, used only for this publication.
     pub secret_key: [u8; 32],
     /// Last day of its announcement, counted from 1970.
@@ -93,15 +95,22 @@ pub(crate) struct Entry {
     pub path: PathBuf,
     /// Root of its content.
     pub root: Root,
-    /// Fingerprint when it was hashed.
+    /// Fingerprint of the file on disk when it was hashed.
     pub fingerprint: Fingerprint,
+    /// Cleans the file while it is served.
+    pub patch: Option<Patch>,
+}
+
+impl Entry {
+    /// Length of what others get.
+    pub(crate) fn len(&self) -> u64 {
+        self.patch.map_or(self.fingerprint.len, |patch| patch.len)
+    }
 }
 
 /// Further columns of a publication. [`Publication`] is frozen, so new ones go here.
 #[derive(Debug, Default)]
 pub(crate) struct Details {
-    /// The user's file or folder, if the publication is a cleaned copy of it.
-    pub(crate) original: Option<PathBuf>,
     /// The user's path without symbolic links.
     pub(crate) real_path: Option<PathBuf>,
     /// Identifies the user's folder.
@@ -121,8 +130,8 @@ pub(crate) struct Details {
 const MAX_CHANGE_TIMES: usize = 9 * MAX_FILES + 16;
 
 const COLUMNS: &str =
-    "id, metadata, path, mtime_ns, disk_len, secret_key, expiry_day, created, state, allow_weak, copy";
-const ENTRY_COLUMNS: &str = "name, path, root, len, mtime_ns";
+    "id, metadata, path, mtime_ns, disk_len, secret_key, expiry_day, created, state, allow_weak, copy, patch";
+const ENTRY_COLUMNS: &str = "name, path, root, len, mtime_ns, patch, patched_len";
 
 impl Store {
     #[cfg(test)]
@@ -154,7 +163,7 @@ impl Store {
             tx.execute("DELETE FROM publications WHERE id = ?", [publication.row])?;
             tx.execute(
                 "INSERT INTO publications (id, root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created,
-                     state, allow_weak, copy, original, real_path, place, upkeep, attributes, change_times, lease, sighting)
+                     state, allow_weak, copy, real_path, place, upkeep, attributes, change_times, lease, sighting, patch)
                  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
                 params![
                     (publication.row != 0).then_some(publication.row),
@@ -169,7 +178,6 @@ impl Store {
                     publication.state.code(),
                     publication.allow_weak,
                     publication.copy.as_deref().map(|path| self.encode_source(path)),
-                    details.original.as_deref().map(|path| self.encode_source(path)),
                     details.real_path.as_deref().map(encode_path),
                     details.place,
                     details.choices,
@@ -177,12 +185,13 @@ impl Store {
                     change_times,
                     details.lease,
                     details.sighting.as_ref().map(encode_sighting),
+                    publication.patch.map(|patch| patch.id),
                 ],
             )?;
             let row = tx.last_insert_rowid();
             let mut insert = tx.prepare(
-                "INSERT INTO collection_entries (publication, name, path, root, len, mtime_ns)
-                 VALUES (?, ?, ?, ?, ?, ?)",
+                "INSERT INTO collection_entries (publication, name, path, root, len, mtime_ns, patch, patched_len)
+                 VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
             )?;
             for entry in entries {
                 insert.execute(params![
@@ -192,6 +201,8 @@ impl Store {
                     &entry.root[..],
                     entry.fingerprint.len.cast_signed(),
                     entry.fingerprint.mtime_ns,
+                    entry.patch.map(|patch| patch.id),
+                    entry.patch.map(|patch| patch.len.cast_signed()),
                 ])?;
             }
             Ok(row)
@@ -353,12 +364,14 @@ impl Store {
         Ok(removed)
     }
 
-    /// The roots of a publication and its files.
+    /// The roots of a publication and its files, and the ids of their patches.
     pub(crate) fn roots_of(&self, row: PublicationRow) -> Result<BTreeSet<Root>, StoreError> {
         self.read(|db| {
             db.prepare(
                 "SELECT root FROM publications WHERE id = ?1
-                 UNION ALL SELECT root FROM collection_entries WHERE publication = ?1",
+                 UNION ALL SELECT root FROM collection_entries WHERE publication = ?1
+                 UNION ALL SELECT patch FROM publications WHERE id = ?1 AND patch IS NOT NULL
+                 UNION ALL SELECT patch FROM collection_entries WHERE publication = ?1 AND patch IS NOT NULL",
             )?
             .query_map([row], |row| row.get(0))?
             .collect()
@@ -370,7 +383,9 @@ impl Store {
         self.read(|db| {
             let mut is_used = db.prepare(
                 "SELECT EXISTS (SELECT 1 FROM publications WHERE root = ?1)
-                     OR EXISTS (SELECT 1 FROM collection_entries WHERE root = ?1)",
+                     OR EXISTS (SELECT 1 FROM collection_entries WHERE root = ?1)
+                     OR EXISTS (SELECT 1 FROM publications WHERE patch = ?1)
+                     OR EXISTS (SELECT 1 FROM collection_entries WHERE patch = ?1)",
             )?;
             for root in roots.clone() {
                 if is_used.query_row([&root[..]], |row| row.get(0))? {
@@ -381,12 +396,16 @@ impl Store {
         })
     }
 
-    /// The roots of all publications and their files. Their hash trees are needed.
+    /// The roots of all publications and their files, and the ids of their patches. The node needs what it has saved under those.
     pub(crate) fn roots_in_use(&self) -> Result<BTreeSet<Root>, StoreError> {
         self.read(|db| {
-            db.prepare("SELECT root FROM publications UNION SELECT root FROM collection_entries")?
-                .query_map([], |row| row.get(0))?
-                .collect()
+            db.prepare(
+                "SELECT root FROM publications UNION SELECT root FROM collection_entries
+                 UNION SELECT patch FROM publications WHERE patch IS NOT NULL
+                 UNION SELECT patch FROM collection_entries WHERE patch IS NOT NULL",
+            )?
+            .query_map([], |row| row.get(0))?
+            .collect()
         })
     }
 
@@ -395,7 +414,12 @@ impl Store {
     }
 
     fn read_entry(&self, row: &Row<'_>) -> rusqlite::Result<Entry> {
+        let patch = match row.get(5)? {
+            Some(id) => Some(Patch { id, len: row.get::<_, i64>(6)?.cast_unsigned() }),
+            None => None,
+        };
         Ok(Entry {
+            patch,
             name: row.get(0)?,
             path: self.decode_source(&row.get::<_, Vec<u8>>(1)?),
             root: row.get(2)?,
@@ -405,9 +429,11 @@ impl Store {
 
     fn decode_publication(&self, columns: Columns) -> Result<Publication, StoreError> {
         let damaged = || self.row_error("publication");
+        let metadata = Metadata::decode(&columns.metadata).map_err(|_| damaged())?;
         Ok(Publication {
             row: columns.row,
-            metadata: Metadata::decode(&columns.metadata).map_err(|_| damaged())?,
+            patch: columns.patch.map(|id| Patch { id, len: metadata.len }),
+            metadata,
             path: self.decode_source(&columns.path),
             copy: columns.copy.map(|path| self.decode_source(&path)),
             fingerprint: columns.fingerprint,
@@ -430,6 +456,7 @@ struct Columns {
     metadata: Vec<u8>,
     path: Vec<u8>,
     copy: Option<Vec<u8>>,
+    patch: Option<Root>,
     fingerprint: Fingerprint,
     secret_key: [u8; 32],
     expiry_day: u32,
@@ -450,6 +477,7 @@ fn read_columns(row: &Row<'_>) -> rusqlite::Result<Columns> {
         state: row.get(8)?,
         allow_weak: row.get(9)?,
         copy: row.get(10)?,
+        patch: row.get(11)?,
     })
 }
 

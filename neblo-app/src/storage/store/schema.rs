@@ -173,6 +173,12 @@ pub(super) const MIGRATIONS: &[&str] = &[
     ALTER TABLE publications ADD COLUMN sighting TEXT;
     -- The entries of `copies/` that this database has made.
     CREATE TABLE copies (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
+    -- The patch through which a file is served, and the length that it then has.
+    ALTER TABLE publications ADD COLUMN patch BLOB;
+    ALTER TABLE collection_entries ADD COLUMN patch BLOB;
+    ALTER TABLE collection_entries ADD COLUMN patched_len INTEGER;
+    CREATE INDEX publications_by_patch ON publications (patch) WHERE patch IS NOT NULL;
+    CREATE INDEX entries_by_patch ON collection_entries (patch) WHERE patch IS NOT NULL;
 ",
 ];
 

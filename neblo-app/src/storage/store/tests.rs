@@ -20,6 +20,7 @@ fn publication(root: Root) -> Publication {
         path: "/some/a.txt".into(),
         copy: None,
         fingerprint: Fingerprint { len: 5, mtime_ns: -7 },
+        patch: None,
         secret_key: [9; 32],
         expiry_day: 20_000,
         created: 77,
@@ -34,6 +35,7 @@ fn entry(name: &str, root: Root) -> Entry {
         path: PathBuf::from("/some").join(name),
         root,
         fingerprint: Fingerprint { len: 1, mtime_ns: 2 },
+        patch: None,
     }
 }
 

@@ -102,7 +102,7 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
             if !scan.is_embedded() && Kind::detect(&bytes) == Kind::Ole {
                 scan.refuse("it holds a file in an old Office format");
             }
-            Ok(Some(scan.scrub_embedded(&bytes)))
+            Ok(Some(if scan.spares(&bytes) { bytes } else { scan.scrub_embedded(&bytes) }))
         });
         match cleaned {
             Ok(Some(bytes)) if scan.is_cleaning => pack(&mut copy, part, &bytes).map_err(convert)?,

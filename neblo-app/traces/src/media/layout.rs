@@ -1,10 +1,11 @@
 //! The plan of a cleaned film or HEIF photo. Each byte keeps its offset, since tables point to it.
 
-use std::io::{self, Read, Write};
+use std::io;
 use std::ops::Range;
 
 use crate::bytes::Source;
 use crate::error::{TOO_LARGE, require};
+use crate::output::Output;
 
 /// The most ranges, at 16 bytes each. A film of ten hours with a chunk for each frame has half as many.
 pub(crate) const MAX_RANGES: usize = 4_000_000;
@@ -23,7 +24,7 @@ impl Layout {
     }
 
     /// Writes the copy. It reaches at least to `end`, and no further than the original.
-    pub(crate) fn write(mut self, from: &mut dyn Source, to: &mut dyn Write, end: u64) -> io::Result<()> {
+    pub(crate) fn write(mut self, from: &mut dyn Source, to: &mut Output<'_>, end: u64) -> io::Result<()> {
         let size = from.measure()?;
         self.kept.retain(|it| it.start < it.end.min(size));
         self.kept.sort_by_key(|it| it.start);
@@ -34,12 +35,12 @@ impl Layout {
             while at < start {
                 while kept.next_if(|it| it.end <= at).is_some() {}
                 let next = kept.peek().map_or(start..start, |it| it.start.clamp(at, start)..it.end.min(start));
-                io::copy(&mut io::repeat(0).take(next.start - at), to)?;
-                from.copy_range(next.clone(), to)?;
+                to.zero(next.start - at)?;
+                to.keep(from, next.clone())?;
                 at = next.end;
             }
             let rest = patch.get((at - start) as usize..).unwrap_or_default();
-            to.write_all(rest)?;
+            to.replace(from, at..at + rest.len() as u64, rest)?;
             at += rest.len() as u64;
         }
         Ok(())

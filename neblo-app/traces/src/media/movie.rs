@@ -100,6 +100,7 @@ fn is_needed(track: &[u8], chunks: &[Range<u64>], from: &mut dyn Source, scan: &
     let handler = boxes::find(track, "mdia/hdlr").and_then(|it| it.cut(8, 4)).unwrap_or_default();
     let formats = boxes::find(track, "mdia/minf/stbl/stsd").unwrap_or_default().skip(8);
     if is_among(handler, "vide soun pict auxv") {
+        scan.has_picture |= handler != b"soun";
         if boxes::list(formats).iter().any(|it| is_among(it.kind, "encv enca drms drmi aavd")) {
             scan.refuse(ENCRYPTED);
         }

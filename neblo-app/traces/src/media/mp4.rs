@@ -3,7 +3,7 @@
 //! Only the tables are held in memory. Of the data, a copy has the bytes to which a kept track or item points. So tracks of positions go,
 //! and so does what a dashcam writes between its frames.
 
-use std::io::{self, Write};
+use std::io;
 
 use super::boxes::{self, MAX_BOXES};
 use super::layout::Layout;
@@ -11,12 +11,13 @@ use super::{heif, movie, tags};
 use crate::MAX_BYTES;
 use crate::bytes::{Fields, Source, is_among};
 use crate::error::{DAMAGED, TOO_LARGE, require};
+use crate::output::Output;
 use crate::scan::Scan;
 
 /// So many bytes of a box that is dropped are searched for traces.
 const WINDOW: u64 = 1 << 20;
 
-pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) -> io::Result<()> {
+pub(crate) fn scrub(from: &mut dyn Source, to: &mut Output<'_>, scan: &mut Scan) -> io::Result<()> {
     let size = from.measure()?;
     let (mut layout, mut data) = (Layout::default(), Vec::new());
     let (mut start, mut end, mut held) = (0, 0, 0);
@@ -51,6 +52,7 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
             }
             b"meta" if boxes::find(bytes.skip(4), "hdlr").is_ok_and(|it| it.has_at(8, b"pict")) => {
                 heif::scrub(&mut bytes, from, &mut layout, scan)?;
+                scan.has_picture = true;
                 has_content = true;
                 true
             }
@@ -84,9 +86,5 @@ pub(crate) fn scrub(from: &mut dyn Source, to: &mut dyn Write, scan: &mut Scan) 
         }
         data.into_iter().try_for_each(|it| layout.keep(it))?;
     }
-    if scan.is_cleaning && (!scan.is_rehearsal || scan.is_embedded()) {
-        scan.go_on().and_then(|()| layout.write(from, to, end))
-    } else {
-        Ok(())
-    }
+    if scan.is_cleaning { scan.go_on().and_then(|()| layout.write(from, to, end)) } else { Ok(()) }
 }

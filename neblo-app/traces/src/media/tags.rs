@@ -30,6 +30,7 @@ fn note_children(kind: &[u8; 4], body: &[u8], keys: &[Option<Field>], depth: usi
     let field = match kind {
         b"\xa9xyz" | b"@xyz" => Some(Field::Coordinates),
         b"\xa9ART" | b"aART" | b"\xa9aut" | b"\xa9wrt" | b"auth" | b"perf" | b"ownr" | b"apID" => Some(Field::Author),
+        b"\xa9mak" | b"\xa9mod" => Some(Field::Device),
         b"cprt" | b"\xa9cpy" => Some(Field::Copyright),
         _ => keys.get((u32::from_be_bytes(*kind) as usize).wrapping_sub(1)).copied().flatten(),
     };
@@ -63,6 +64,7 @@ fn classify_keys(table: &[u8]) -> Vec<Option<Field>> {
     let classify = |name: String| match name.rsplit('.').next() {
         Some("ISO6709") => Some(Field::Coordinates),
         Some("name") if name.contains("location") => Some(Field::Place),
+        Some("make" | "model") => Some(Field::Device),
         Some("displayname") | None => None,
         Some(last) => properties::classify(last),
     };
@@ -92,6 +94,20 @@ pub(crate) fn has_exact_numbers(data: &[u8]) -> bool {
 fn list_exact_numbers(data: &[u8]) -> impl Iterator<Item = Range<usize>> {
     let is_exact = |it: &[u8]| it[0].is_ascii_digit() && it[1] == b'.' && it[2..].iter().all(u8::is_ascii_digit);
     data.windows(6).enumerate().filter(move |(_, it)| is_exact(it)).map(|(at, _)| at..at + 6)
+}
+
+/// Notes the tags of Matroska and WebM among other bytes. Programs that convert a phone's film carry its place and model over.
+pub(crate) fn note_matroska(bytes: &[u8], traces: &mut Traces) {
+    const TAG_NAME: &[u8] = b"\x45\xa3";
+    for at in memchr::memmem::find_iter(bytes, TAG_NAME).map(|it| it + TAG_NAME.len()) {
+        // The first byte of a length says how many it has. The last is enough for a name.
+        let width = bytes.get(at).map_or(1, |it| it.leading_zeros() as usize + 1);
+        let length = bytes.read_be(at + width - 1, 1).unwrap_or(0) & 0x7f;
+        let name = bytes.cut(at + width, length).unwrap_or_default().to_ascii_uppercase();
+        let last = name.rsplit(|it| matches!(it, b'.' | b'_')).next().unwrap_or_default();
+        traces.place |= is_among(last, "LOCATION LOCATION-ENG ISO6709");
+        traces.device |= is_among(last, "MODEL");
+    }
 }
 
 /// Reads a number of ID3 that has 7 bits in each byte.

@@ -40,6 +40,8 @@ pub(crate) fn note_ifd(tiff: &Tiff, ifd: &Ifd, traces: &mut Traces) {
         // The artist, the owner of the camera, the photographer and the editor.
         [0x13b, 0xa430, 0xa437, 0xa438].into_iter().for_each(|tag| traces.add(Field::Author, text(tag)));
         traces.add(Field::Copyright, text(0x8298));
+        // The maker, the model, and the serial numbers of body and lens.
+        [0x10f, 0x110, 0xa431, 0xa435].into_iter().for_each(|tag| traces.add(Field::Device, text(tag)));
         traces.add_author(&decode_utf16(text(0x9c9d), false));
         paths::mask(&mut text(0x10d).to_vec(), traces);
 

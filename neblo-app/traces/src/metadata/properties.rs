@@ -27,6 +27,7 @@ pub(crate) fn classify(name: &str) -> Option<Field> {
     match name.as_str() {
         // PDF calls the program so.
         "pdf:creator" => None,
+        "tiff:make" | "tiff:model" | "aux:serialnumber" | "exifex:bodyserialnumber" => Some(Field::Device),
         "mwg-rs:name" => Some(Field::Author),
         _ if is_among(local, AUTHORS) => Some(Field::Author),
         // Outlook, SharePoint and labels of sensitivity add these to documents.

@@ -1,11 +1,12 @@
 //! Tests with files that real programs wrote. `../files/make.py` writes them again.
 
 use std::io::Cursor;
-use std::time::{Duration, Instant};
 
-use neblo_traces::{CleanError, MAX_BYTES, clean, inspect, survey, write_cleaned};
+use neblo_traces::{MAX_BYTES, Options, find_time_taken};
 
-use crate::support::{READER, WRITER, holds, locate, read, scrub, store, try_cleaning, unpack};
+use crate::support::{
+    READER, WRITER, clean, clean_with, find, holds, inspect, locate, read, scrub, store, try_cleaning, unpack,
+};
 
 #[test]
 fn photos_tell_place_and_author_in_exif_and_xmp() {
@@ -127,24 +128,6 @@ fn plain_text_is_copied_as_it_is() {
 }
 
 #[test]
-fn a_file_in_the_way_stays_as_it_is() {
-    let other = store(b"mine");
-    assert!(matches!(write_cleaned(&locate("place.jpg"), other.path()), Err(CleanError::Io(_))));
-    assert!(matches!(write_cleaned(&locate("missing"), other.path()), Err(CleanError::Io(_))));
-    assert_eq!(std::fs::read(other.path()).unwrap(), b"mine");
-}
-
-#[test]
-fn a_survey_tells_findings_from_unreadable_files_and_keeps_its_deadline() {
-    let paths = ["place.jpg", "plain.jpg", "locked.pdf", "missing"].map(locate);
-    let all = survey(paths.clone(), Instant::now() + Duration::from_secs(600));
-    assert_eq!(all.findings.iter().map(|it| &it.path).collect::<Vec<_>>(), [&paths[0]]);
-    assert_eq!((&all.unreadable[..], all.skipped), (&paths[2..], 0));
-    let late = survey(paths, Instant::now());
-    assert_eq!((late.findings.len(), late.skipped), (0, 4));
-}
-
-#[test]
 fn a_photo_that_is_cut_off_still_tells_its_place() {
     let bytes = read("place.jpg");
     assert!(inspect(store(&bytes[..bytes.len() - 300]).path()).unwrap().place);
@@ -183,24 +166,14 @@ fn a_file_beyond_the_bound_counts_as_unreadable() {
 
 #[test]
 fn the_time_taken_stays_only_if_it_is_asked_for() {
-    use neblo_traces::{Options, find_time_taken};
-    let folder = tempfile::tempdir().unwrap();
     for name in ["wide.jpg", "place.mov", "place.mp4"] {
-        assert_eq!(find_time_taken(&locate(name)), Some(1_580_702_706), "{name}");
+        let original = read(name);
+        assert_eq!(find_time_taken(&mut Cursor::new(&original)), Some(1_580_702_706), "{name}");
         for keeps in [false, true] {
-            let copy = folder.path().join(format!("{keeps} {name}"));
-            Options::default().with_time_taken(keeps).write_cleaned(&locate(name), &copy).unwrap();
-            assert_eq!(find_time_taken(&copy), keeps.then_some(1_580_702_706), "{name}");
-            assert!(inspect(&copy).unwrap().is_empty() && !holds(&std::fs::read(copy).unwrap(), "Test 1234"), "{name}");
+            let copy = clean_with(&original, Options::default().with_time_taken(keeps)).unwrap().1.bytes;
+            assert_eq!(find_time_taken(&mut Cursor::new(&copy)), keeps.then_some(1_580_702_706), "{name}");
+            assert!(find(&copy).is_empty() && !holds(&copy, "Test 1234"), "{name}");
         }
-    }
-}
-
-#[test]
-fn a_try_refuses_the_same_files_as_cleaning() {
-    for file in std::fs::read_dir(locate("")).unwrap().map(|it| it.unwrap().path()).filter(|it| it.is_file()) {
-        let tried = neblo_traces::try_cleaning(&file).err().map(|why| why.to_string());
-        assert_eq!(tried, try_cleaning(&std::fs::read(&file).unwrap()).err(), "{}", file.display());
     }
 }
 

@@ -3,20 +3,21 @@
 use std::io::Write;
 
 use neblo_fuzz::{Run, fuzz_tests};
-use neblo_traces::clean;
+use neblo_traces::Options;
 
-use crate::support::{pack, read, store};
-use crate::{documents, media, pictures, profiles};
+use crate::support::{clean_with, pack, read, try_cleaning};
+use crate::{documents, media, pictures, policy, profiles};
 
 /// A cleaned copy must be accepted again. The crate turns a panic into a refusal with a reason of its own.
 fn check(input: &[u8]) -> bool {
-    match clean(store(input).path()) {
+    assert_ne!(clean_with(input, Options::default()).err().as_deref(), Some("it made a parser fail"));
+    match try_cleaning(input) {
         Ok(cleaned) => {
-            clean(store(&cleaned).path()).unwrap();
+            try_cleaning(&cleaned).unwrap();
             true
         }
         Err(why) => {
-            assert_ne!(why.to_string(), "it made a parser fail");
+            assert_ne!(why, "it made a parser fail");
             false
         }
     }
@@ -55,6 +56,11 @@ fn fuzz(run: Run) {
     let mut files = vec![documents::build_rtf(), documents::build_svg(), documents::PAGE.to_vec(), read("revised.pdf")];
     files.extend([gzip.finish().unwrap(), pack(&[("a", b"text")])]);
     run.fuzz("documents", &files, check);
+    let searched = [policy::build_tar(&read("place.jpg")), policy::build_matroska("MODEL")];
+    run.fuzz("searched", &searched, |input| {
+        check(input);
+        neblo_traces::reveals(&mut std::io::Cursor::new(input)).unwrap()
+    });
     // An archive has checksums, so its parts are damaged before they are packed.
     let xml = br#"<a w:author="Kim" b="/home/kim/a"><authors><author>Kim</author></authors><rsids>1</rsids></a>"#;
     let drawing = [b"\xd7\xcd\xc6\x9a".to_vec(), read("place.jpg"), read("place.png")].concat();

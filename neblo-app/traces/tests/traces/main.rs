@@ -5,5 +5,6 @@ mod files;
 mod fuzz;
 mod media;
 mod pictures;
+mod policy;
 mod profiles;
 mod support;

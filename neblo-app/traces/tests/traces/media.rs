@@ -1,12 +1,11 @@
 //! Tests with films and sound.
 
-use std::fs::File;
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{Seek, SeekFrom, Write};
 
 use memchr::memmem;
-use neblo_traces::{MAX_BYTES, Remark, inspect, write_cleaned};
+use neblo_traces::{MAX_BYTES, Remark};
 
-use crate::support::{WRITER, find, holds, list_remarks, read, scrub, store, try_cleaning};
+use crate::support::{WRITER, find, holds, inspect, list_remarks, read, scrub, store, try_cleaning};
 
 pub(crate) fn wrap(kind: &[u8; 4], body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32 + 8).to_be_bytes(), kind, body].concat()
@@ -89,10 +88,7 @@ fn a_film_may_be_larger_than_the_memory_that_is_used() {
     let movie = wrap(b"moov", &[build_track(b"vide", b"avc1", 8, length), tags].concat());
     film.write_all(&[b"last bit", &movie[..]].concat()).unwrap();
     assert!(inspect(film.path()).unwrap().place);
-    let folder = tempfile::tempdir().unwrap();
-    write_cleaned(film.path(), &folder.path().join("copy")).unwrap();
-    let (mut copy, mut end) = (File::open(folder.path().join("copy")).unwrap(), Vec::new());
-    copy.seek(SeekFrom::Start(length.into())).and_then(|_| copy.read_to_end(&mut end)).unwrap();
+    let end = try_cleaning(&std::fs::read(film.path()).unwrap()).unwrap().split_off(length as usize);
     assert!(end.starts_with(b"last bit") && holds(&end, "trak") && !holds(&end, "+12.3"));
 }
 

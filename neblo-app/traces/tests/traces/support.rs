@@ -1,9 +1,11 @@
 //! Reads, builds and cleans test files.
 
-use std::io::{Read, Write};
+use std::fs::File;
+use std::io::{self, Cursor, Read, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use neblo_traces::{CleanError, Remark, Traces, inspect, write_cleaned, write_cleaned_with_remarks};
+use neblo_traces::{CleanError, Options, Outcome, Recorder, Remark, Traces};
 use tempfile::NamedTempFile;
 
 pub(crate) const WRITER: &str = "Test Writer";
@@ -54,26 +56,71 @@ pub(crate) fn pack(parts: &[(&str, &[u8])]) -> Vec<u8> {
     archive.finish().unwrap()
 }
 
-pub(crate) fn find(bytes: &[u8]) -> Traces {
-    inspect(store(bytes).path()).unwrap()
+pub(crate) fn inspect(path: &Path) -> io::Result<Traces> {
+    neblo_traces::inspect(&mut File::open(path)?)
 }
 
-/// Returns the cleaned copy, or the reason for the refusal.
-pub(crate) fn try_cleaning(bytes: &[u8]) -> Result<Vec<u8>, String> {
-    let folder = tempfile::tempdir().unwrap();
-    let copy = folder.path().join("copy");
-    match write_cleaned(store(bytes).path(), &copy) {
-        Ok(()) => Ok(std::fs::read(copy).unwrap()),
-        Err(CleanError::Refused(why)) => {
-            assert!(!copy.exists(), "{why}");
-            Err(why)
-        }
-        Err(other) => panic!("{other}"),
+pub(crate) fn find(bytes: &[u8]) -> Traces {
+    neblo_traces::inspect(&mut Cursor::new(bytes)).unwrap()
+}
+
+/// A cleaned copy that is put together from its patch.
+pub(crate) struct Cleaned<'a> {
+    original: &'a [u8],
+    pub(crate) bytes: Vec<u8>,
+    /// The number of bytes that the patch has to hold.
+    pub(crate) added: usize,
+}
+
+impl Write for Cleaned<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.added += bytes.len();
+        self.bytes.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
+impl Recorder for Cleaned<'_> {
+    fn keep(&mut self, range: Range<u64>) {
+        self.bytes.extend(&self.original[range.start as usize..range.end as usize]);
+    }
+
+    fn zero(&mut self, length: u64) {
+        self.bytes.resize(self.bytes.len() + length as usize, 0);
+    }
+}
+
+/// Cleans a file and verifies its copy. An error is the reason for the refusal.
+pub(crate) fn clean_with(original: &[u8], options: Options) -> Result<(Outcome, Cleaned<'_>), String> {
+    let explain = |error| match error {
+        CleanError::Refused(why) => why,
+        other => panic!("{other}"),
+    };
+    let mut copy = Cleaned { original, bytes: Vec::new(), added: 0 };
+    let outcome = options.clean(&mut Cursor::new(original), &mut copy).map_err(explain)?;
+    if let Outcome::Cleaned(_) = outcome {
+        options.verify(&mut Cursor::new(&copy.bytes)).map_err(explain)?;
+    }
+    Ok((outcome, copy))
+}
+
+/// Returns the strictly cleaned copy, or the reason for the refusal.
+pub(crate) fn try_cleaning(bytes: &[u8]) -> Result<Vec<u8>, String> {
+    Ok(clean_with(bytes, Options::default().with_strictness(true))?.1.bytes)
+}
+
+pub(crate) fn clean(path: &Path) -> Result<Vec<u8>, String> {
+    try_cleaning(&std::fs::read(path).unwrap())
+}
+
 pub(crate) fn list_remarks(bytes: &[u8]) -> Vec<Remark> {
-    write_cleaned_with_remarks(store(bytes).path(), &tempfile::tempdir().unwrap().path().join("copy")).unwrap()
+    match clean_with(bytes, Options::default().with_strictness(true)).unwrap().0 {
+        Outcome::Cleaned(remarks) => remarks,
+        other => panic!("{other:?}"),
+    }
 }
 
 /// Cleans a file twice, and checks that both copies are the same.

@@ -4,6 +4,7 @@
 
 mod catalogue;
 mod choices;
+mod cleaning;
 mod endings;
 mod fetched;
 mod following;

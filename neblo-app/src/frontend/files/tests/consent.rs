@@ -45,7 +45,7 @@ impl<'a> Club<'a> {
         fs::write(&path, name).unwrap();
         let request = PublishRequest { path: path.to_str().unwrap().into(), allow_weak, ..PublishRequest::default() };
         owner.node().service().accept_command_consent(allow_weak).await.unwrap();
-        owner.publish_once(request, &mut None).await.unwrap()
+        owner.publish_once(request, &mut None).await.unwrap().link
     }
 
     async fn can_fetch(&self, watcher: &Files, link: &str) -> bool {

@@ -1,7 +1,6 @@
 //! Finds content among the files on this computer: those that the node shares, and those that it has downloaded.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -18,7 +17,7 @@ use crate::{
     node::downloads::Downloads,
     problem::NodeProblem,
     storage::{
-        content::{Fingerprint, Manifest, ManifestEntry, Outboards, Root, find_root},
+        content::{Fingerprint, Manifest, ManifestEntry, Outboards, Patch, Root, find_root},
         store::{Download, DownloadId, DownloadState, Store, StoreError},
         traces::find_time_taken,
     },
@@ -32,6 +31,7 @@ const MAX_FILES: usize = 50_000;
 pub(super) struct LocalFile {
     pub(super) path: PathBuf,
     fingerprint: Fingerprint,
+    patch: Option<Patch>,
 }
 
 impl LocalFile {
@@ -40,8 +40,9 @@ impl LocalFile {
     }
 
     /// Blocks on the disk.
-    pub(super) fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
-        let (mut file, mut bytes, len) = (File::open(&self.path)?, Vec::new(), range.end.saturating_sub(range.start));
+    pub(super) fn read(&self, range: Range<u64>, outboards: &Outboards) -> io::Result<Vec<u8>> {
+        let mut file = outboards.open_patched(&self.path, self.patch).map_err(io::Error::other)?;
+        let (mut bytes, len) = (Vec::new(), range.end.saturating_sub(range.start));
         file.seek(SeekFrom::Start(range.start))?;
         file.take(len).read_to_end(&mut bytes)?;
         if bytes.len() as u64 == len && self.is_unchanged() {
@@ -104,7 +105,7 @@ impl Downloaded {
         let known = self.checked.lock().get(&root).cloned();
         known.filter(LocalFile::is_unchanged).or_else(|| {
             let path = self.locate(&root)?;
-            let file = LocalFile { fingerprint: Fingerprint::of(&path.metadata().ok()?), path };
+            let file = LocalFile { fingerprint: Fingerprint::of(&path.metadata().ok()?), path, patch: None };
             let is_same = file.fingerprint.len == len && find_root(&file.path) == Some(root);
             is_same.then_some(file).inspect(|file| drop(self.checked.lock().insert(root, file.clone())))
         })
@@ -158,12 +159,12 @@ impl Downloads {
         let find_shared = move |store: &Store| {
             let Some(own) = store.publications_of(&folder.unwrap_or(root))?.pop() else { return Ok(None) };
             Ok(match folder {
-                Some(_) => store.next_entry_of(own.row, &root, "")?.map(|it| (it.path, it.fingerprint)),
-                None => Some((own.path, own.fingerprint)),
+                Some(_) => store.next_entry_of(own.row, &root, "")?.map(|it| (it.path, it.fingerprint, it.patch)),
+                None => Some((own.path, own.fingerprint, own.patch)),
             })
         };
-        if let Some((path, fingerprint)) = self.node.store().run(find_shared).await.ok()? {
-            let file = LocalFile { path: path.clone(), fingerprint };
+        if let Some((path, fingerprint, patch)) = self.node.store().run(find_shared).await.ok()? {
+            let file = LocalFile { path: path.clone(), fingerprint, patch };
             return self.node.run_at(&path, move || Ok(Some(file).filter(LocalFile::is_unchanged))).await.ok()?;
         }
         let downloaded = self.list_downloaded().await.ok()?;

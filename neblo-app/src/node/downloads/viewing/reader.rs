@@ -138,7 +138,9 @@ impl Reader {
             if let Some(file) = self.view.local.clone() {
                 let range = self.rest.start..self.rest.end.min(start.saturating_add(BLOCK));
                 let (path, end) = (file.path.clone(), range.end);
-                if let Ok(Ok(piece)) = self.downloads.node.run_at(&path, move || Ok(file.read(range))).await {
+                let outboards = self.downloads.contents.outboards.clone();
+                if let Ok(Ok(piece)) = self.downloads.node.run_at(&path, move || Ok(file.read(range, &outboards))).await
+                {
                     self.rest.start = end;
                     return Ok(Some(piece.into()));
                 }

@@ -1,13 +1,15 @@
 //! The choices of a user for one publication. They are saved with it, and hold for its later versions.
 
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use crate::{
     formats::metadata::{Metadata, signed::Signer},
     problem::NodeProblem,
     storage::{
-        content::{Extras, Root},
-        traces::{Refused, Sorts},
+        content::{Extras, Root, Stamp},
+        traces::Refused,
     },
 };
 
@@ -21,12 +23,26 @@ pub(crate) struct Choices {
     pub(crate) declined: bool,
     /// Whether to keep the dates of its files from others.
     pub(crate) no_dates: bool,
-    /// Whether it is a cleaned copy. Earlier releases saved that only through the path of its original, which a draft lacks.
+    /// Whether the user has asked to tell them.
+    pub(crate) wants_dates: bool,
+    /// Whether the user has asked to share the files as they are.
+    pub(crate) no_clean: bool,
+    /// Whether all its files have passed the cleaning. Earlier releases saved that only through the path of a copy's original.
     pub(crate) is_cleaned: bool,
-    /// Whether that copy says when photos and films were taken.
+    /// Whether the user has asked to clean every file, or else to hold it back.
+    pub(crate) is_strict: bool,
+    /// Whether cleaned photos and films say when they were taken.
     pub(crate) keeps_time: bool,
-    /// The files that it lacks.
+    /// The release that has read the files. Another one may find more.
+    pub(crate) read_by: Option<String>,
+    /// The number of files that others get in another form. Earlier releases saved none.
+    pub(crate) cleaned_files: Option<usize>,
+    /// The files that are held back.
     pub(crate) refused: Refused,
+    /// The node does not try those again while they have these stamps.
+    pub(crate) refused_stamps: BTreeMap<String, Stamp>,
+    /// The files that tell a place, a name or a camera, sorted. `None` until the node has looked.
+    pub(crate) revealing: Option<Vec<String>>,
     /// Whether keepers must not hold a copy.
     pub(crate) no_copies: bool,
     /// Whether only keepers list it, with a batch. This node must never announce it.
@@ -35,8 +51,9 @@ pub(crate) struct Choices {
     pub(crate) has_previews: bool,
     pub(crate) hidden: bool,
     pub(crate) secrets: bool,
-    /// Traces that the user has never been warned of. The node does not publish a file with such traces by itself.
-    pub(crate) withheld: Sorts,
+    /// Earlier releases saved this field. It means nothing.
+    #[serde(skip_serializing)]
+    pub(crate) withheld: IgnoredAny,
     /// Roots of earlier versions. The latest comes first.
     pub(crate) earlier: Vec<Root>,
     /// Signs the versions of a source that is followed.

@@ -66,6 +66,7 @@ pub(super) fn apply(record: &mut Record, event: Event, at: &Situation<'_>, rng: 
             let choices = step.change_choices();
             (choices.digest, choices.note, choices.refused) = (digest, note, refused);
         }
+        Event::Inspected(names) => step.change_choices().revealing = Some(names),
         Event::PreviewsFailed(has_failed) => step.record.have_previews_failed = has_failed,
         Event::HasPreviews(has_previews) => step.change_choices().has_previews = has_previews,
         Event::FollowChosen(follow) => step.on_follow_chosen(follow),

@@ -167,6 +167,8 @@ pub(crate) enum Event {
         note: Option<String>,
         refused: Refused,
     },
+    /// These files reveal something.
+    Inspected(Vec<String>),
     PreviewsFailed(bool),
     /// Whether any of its photos gives a thumbnail or a time.
     HasPreviews(bool),

@@ -15,7 +15,7 @@ pub(crate) struct Version {
     pub(crate) choices: Choices,
     /// `None` if keepers must not hold a copy. Earlier releases saved none.
     pub(crate) lessor: Option<Lessor>,
-    /// The user's file or folder, if the publication is a cleaned copy of it.
+    /// The user's file or folder, if the publication is a cleaned copy of it. Only earlier releases made those.
     pub(crate) original: Option<PathBuf>,
     /// Earlier releases saved none.
     pub(crate) place: Option<DriveLocation>,
@@ -37,6 +37,16 @@ impl Version {
         self.original.is_some() || self.choices.is_cleaned
     }
 
+    /// Whether others get any of its files in another form.
+    pub(crate) fn has_cleaned_files(&self) -> bool {
+        self.is_cleaned() && self.choices.cleaned_files != Some(0)
+    }
+
+    /// Only that kind of cleaning has made copies of a user's files.
+    pub(crate) fn is_strict(&self) -> bool {
+        self.choices.is_strict || self.original.is_some()
+    }
+
     pub(crate) fn is_unlisted(&self) -> bool {
         self.publication.metadata.is_unlisted()
     }
@@ -53,6 +63,7 @@ impl Version {
         };
         self.has_key_of(next)
             && (self.is_cleaned() || !next.is_cleaned())
+            && (self.is_strict() || !next.is_strict())
             && (!self.choices.keeps_time || next.choices.keeps_time || !next.is_cleaned())
             && (self.choices.no_dates || !next.choices.no_dates)
             && list_tags(self).is_subset(&list_tags(next))

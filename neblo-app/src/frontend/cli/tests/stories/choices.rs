@@ -47,7 +47,7 @@ fn a_path_stays_unlisted_until_its_user_lists_it() {
 }
 
 #[test]
-fn a_cleaned_copy_knows_its_original() {
+fn strict_cleaning_replaces_an_uncleaned_version_and_holds_for_later_ones() {
     let mut net = Net::with_config(5, 12, CONFIG);
     net.wait_ready(SOON);
     let (album, photo) =
@@ -55,7 +55,7 @@ fn a_cleaned_copy_knows_its_original() {
     let path = album.to_str().unwrap();
     fs::create_dir(&album).unwrap();
     fs::copy(&photo, album.join("1.jpg")).unwrap();
-    net.nodes[1].run(&["publish", path]).expect(0);
+    net.nodes[1].run(&["publish", path, "--no-clean"]).expect(0);
     let cleaned = net.nodes[1].run(&["publish", path, "--clean", "--follow"]).expect(0);
     assert!(cleaned.stderr.contains("which was not cleaned, is no longer shared"), "{cleaned:?}");
 
@@ -73,15 +73,15 @@ fn a_cleaned_copy_knows_its_original() {
     net.nodes[2].run(&["get", cleaned.stdout.trim(), "-o", fetched.to_str().unwrap()]).expect(0);
     assert_eq!(fs::read_dir(&fetched).unwrap().count(), 2);
     for name in ["2.jpg", "3.jpg"] {
-        assert!(neblo_traces::inspect(&fetched.join(name)).unwrap().is_empty(), "{name}");
+        assert!(neblo_traces::inspect(&mut fs::File::open(fetched.join(name)).unwrap()).unwrap().is_empty(), "{name}");
     }
     let listed = list(node);
-    // The thumbnails are a file beside the copy.
+    // The thumbnails are a file.
     let count_folders = fs::read_dir(&copies).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_dir()).count();
-    assert_eq!((listed.len(), listed[0]["original"].as_str(), count_folders), (1, Some(path), 1));
+    assert_eq!((listed.len(), listed[0]["path"].as_str(), count_folders), (1, Some(path), 0));
     node.run(&["unpublish", path]).expect(0);
     assert_eq!(list(node).len(), 0);
-    wait_until(SOON, "copy and thumbnails are gone", || (fs::read_dir(&copies).unwrap().count() == 0).then_some(()));
+    wait_until(SOON, "the thumbnails are gone", || (fs::read_dir(&copies).unwrap().count() == 0).then_some(()));
 }
 
 #[test]
@@ -133,13 +133,14 @@ fn adding_to_an_album_leaves_its_files_as_they_are() {
         call(node, &format!("POST /v1/drafts/{draft}/publish\n"), options)
     };
     let film = "\0\u{1}no cleaner knows this";
-    add(&[("film.webm", film), ("old.html", page)], "{}");
-    let published = add(&[("new.html", page)], r#"{"add": true, "clean": true}"#);
+    add(&[("film.webm", film), ("old.html", page)], r#"{"no_clean": true}"#);
+    let published = add(&[("new.html", page)], r#"{"add": true}"#);
     let album = std::path::Path::new(published["path"].as_str().unwrap());
     let read = |name| fs::read_to_string(album.join(name)).unwrap();
     assert_eq!([read("film.webm"), read("old.html")], [film, page]);
     assert!(!read("new.html").contains("Ann"));
     assert_eq!(list(node).len(), 1);
+    assert_eq!(list(node)[0]["reveals"], json!({ "files": 1, "examples": ["old.html"] }));
 
     // A keeper may still have what the data directory has lost.
     fs::remove_file(album.join("film.webm")).unwrap();
@@ -164,7 +165,7 @@ fn each_route_that_publishes_keeps_the_choices_for_privacy() {
     fs::write(net.path("c.txt"), "listed at first").unwrap();
     node.publish(&net.path("c.txt"), &[]);
     publish("POST /v1/publish\n", &json!({ "path": net.path("c.txt"), "again": true, "unlisted": true }).to_string());
-    let options = json!({ "name": "d.html", "unlisted": true, "clean": true });
+    let options = json!({ "name": "d.html", "unlisted": true });
     let page = r#"<html><head><meta name="author" content="Ann Example"></head></html>"#;
     let cleaned = publish(&format!("POST /v1/publish/bytes\nneblo-request: {options}\r\n"), page);
     assert!(!fs::read_to_string(cleaned["path"].as_str().unwrap()).unwrap().contains("Ann"));

@@ -247,7 +247,7 @@ impl Year<'_> {
         let is_for_later = options.later == Some(true);
         let choices = Choices {
             batch: is_for_later.then(|| BatchSchedule::default().find_next(self.now())),
-            has_dates: !options.no_dates && !is_for_later,
+            has_dates: options.dates,
             forbids_copies: options.no_copies || options.unlisted,
         };
         self.history.insert(name.to_owned(), (choices, Vec::new()));
@@ -262,7 +262,7 @@ impl Year<'_> {
         let options = PublishRequest {
             later: (way == Way::Later).then_some(true),
             no_copies: way == Way::WithoutCopies,
-            no_dates: self.rng.random(),
+            dates: !self.rng.random::<bool>() && way != Way::Later,
             ..PublishRequest::default()
         };
         self.publish_first_version(&name, options).await;
@@ -299,7 +299,6 @@ impl Year<'_> {
             later: (number % 4 == 2).then_some(true),
             no_copies: number % 4 == 3,
             unlisted: number.is_multiple_of(4),
-            no_dates: true,
             ..PublishRequest::default()
         };
         self.publish_first_version(&name, options).await;

@@ -37,6 +37,7 @@ pub(super) fn create_version(is_later: bool, rng: &mut StdRng) -> Version {
         path: "album".into(),
         copy: None,
         fingerprint: Fingerprint { len: 0, mtime_ns: 0 },
+        patch: None,
         secret_key: rng.random(),
         expiry_day: Situation::choose_last_day(today),
         created: 0,
