@@ -2,14 +2,18 @@
 
 mod next_step;
 mod program;
+#[cfg(test)]
+mod wording_tests;
 
 use std::fmt;
 
 pub(crate) use neblo_platform::shell::quote;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::next_step::{NextStep, NodeProblem};
+pub(crate) use self::next_step::{NextStep, NodeProblem, is_for_terminal, remove_terminal_advice};
 pub(crate) use self::program::{ProgramProblem, Reason};
+
+const BEFORE_HINT: &str = "\n  next: ";
 
 /// Kinds of failure. Each has its own exit code (see [`Code::exit`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -94,6 +98,14 @@ impl Problem {
         Self::new(Code::Usage, message)
     }
 
+    /// Reads a problem that another process has printed.
+    pub(crate) fn parse(code: Code, printed: &str) -> Self {
+        match printed.split_once(BEFORE_HINT) {
+            Some((message, hint)) => Self::new(code, message).hint(hint),
+            None => Self::new(code, printed),
+        }
+    }
+
     /// Adds the next step.
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
@@ -105,7 +117,7 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
         match &self.hint {
-            Some(hint) => write!(f, "\n  next: {hint}"),
+            Some(hint) => write!(f, "{BEFORE_HINT}{hint}"),
             None => Ok(()),
         }
     }
@@ -138,5 +150,6 @@ mod tests {
         let back: ErrorObject = serde_json::from_str(&text).unwrap();
         assert_eq!(back.error, problem);
         assert_eq!(problem.to_string(), "no node runs\n  next: run `neblo up`");
+        assert_eq!(Problem::parse(problem.code, &problem.to_string()), problem);
     }
 }

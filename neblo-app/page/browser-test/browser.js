@@ -5,16 +5,24 @@ import { DEADLINE } from './nodes.js';
 
 const args = ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP evil.test 127.0.0.1'];
 export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args });
-/** Errors of scripts, and things that the policy has blocked. */
+/** Errors of scripts, things that the policy has blocked, and texts for a terminal. */
 export const faults = [];
+
+/** Runs in each page. No text may name an option or the number of a system's error. */
+function watchTexts() {
+  const check = ({ textContent: text }) => /os error|[ `]--[a-z]| -o\b/.test(text) && console.error(`For a terminal: ${text}`);
+  const observer = new MutationObserver(changes => changes.forEach(change => (change.type === 'characterData' ? [change.target] : change.addedNodes).forEach(check)));
+  observer.observe(document, { subtree: true, childList: true, characterData: true });
+}
 
 /** Opens an address in a browser that has seen nothing before. */
 export async function visit(address, options) {
   const context = await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'], ...options });
   context.setDefaultTimeout(DEADLINE);
+  await context.addInitScript(watchTexts);
   const page = await context.newPage();
   page.on('pageerror', error => faults.push(error.stack));
-  page.on('console', message => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
+  page.on('console', message => /Content Security Policy|Trusted|^For a terminal/.test(message.text()) && faults.push(message.text()));
   await page.goto(address);
   return page;
 }

@@ -21,6 +21,9 @@ touch "\${1#*=}/Default/History"
 exec curl -qs --socks5-hostname "\${2#*//}" "$url" -o "$HOME/visited"
 `;
 
+const children = [];
+process.on('exit', () => children.forEach(child => child.kill('SIGKILL')));
+
 export async function waitUntil(what, check) {
   for (const end = Date.now() + DEADLINE; Date.now() < end; await sleep(100)) {
     const found = await check();
@@ -41,7 +44,7 @@ export class Node {
     }
     fs.chmodSync(this.write('bin/systemd-run', '#!/bin/sh\necho "$*" >>"$HOME/units"\nwhile [ "${1#-}" != "$1" ]; do shift; done\nexec "$@"\n'), 0o755);
     this.write('shown', '');
-    this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, NEBLO_BROWSER: `${home}/browser`, PATH: `${home}/bin:${process.env.PATH}` };
+    this.env = { HOME: home, NEBLO_DATA_DIR: `${home}/data`, NEBLO_BROWSER: `${home}/browser`, TMPDIR: home, PATH: `${home}/bin:${process.env.PATH}` };
   }
 
   installBrowser() {
@@ -63,7 +66,7 @@ export class Node {
   /** Runs a command that becomes the node, and returns once that listens. */
   async launch(...args) {
     this.process = spawn(this.program, [...args, '--json'], { env: this.env });
-    process.on('exit', () => this.process.kill('SIGKILL'));
+    children.push(this.process);
     this.process.stderr.on('data', text => (this.log += text));
     for await (const line of createInterface(this.process.stdout)) {
       this.address = JSON.parse(line).bootstrap[0];
@@ -79,6 +82,16 @@ export class Node {
   /** Runs a command, and returns its output. */
   async run(...args) {
     return (await promisify(execFile)(process.env.NEBLO, args, { env: this.env, cwd: this.home, timeout: 3 * DEADLINE })).stdout.trim();
+  }
+
+  /** Starts a command that goes on, and returns its first line. */
+  async readFirstLine(...args) {
+    const command = spawn(this.program, args, { env: this.env, stdio: ['ignore', 'pipe', 'ignore'] });
+    command.unref();
+    children.push(command);
+    const [line] = await once(createInterface(command.stdout), 'line');
+    command.stdout.destroy();
+    return line;
   }
 
   /** Runs a command, and returns its lines of JSON. */

@@ -302,7 +302,7 @@ testAlbums(() => ({ founder, guest, friend: others[0], sharing, getting }));
 
 test('settings need no terminal, and a keeper serves the thumbnails of a friend who is away', async () => {
   await go(getting, 'Settings');
-  await getting.getByLabel('No limit for getting').fill('80');
+  await getting.getByLabel('No limit for getting').fill('80 Mbit/s');
   await getting.keyboard.press('Enter');
   await waitUntil('the limit is saved', () => String(guest.read('data/neblo.toml')).includes('download_rate = 10000000'));
   const listStored = () => getting.evaluate(() => [localStorage, sessionStorage].flatMap(Object.keys).filter(key => /seen|places/.test(key)));
@@ -328,7 +328,7 @@ test('settings need no terminal, and a keeper serves the thumbnails of a friend 
   await waitInPage(getting, () => document.querySelector('.where input').value.endsWith('Inbox'));
   await click(getting, 'Choose this folder');
   await see(getting, /land in .*Inbox/);
-  await getting.getByLabel('Gigabytes').fill('1');
+  await getting.getByLabel('Size').fill('1 GB');
   await click(getting, 'Keep copies');
   await see(getting, /of 1 GB are used/);
 
@@ -341,9 +341,9 @@ test('settings need no terminal, and a keeper serves the thumbnails of a friend 
   await see(findRow(getting, 'Kept'), 'Always there');
 
   await go(getting, 'Settings');
-  await getting.getByLabel('Gigabytes').fill('1,000');
+  await getting.getByLabel('Size').fill('1,000');
   await click(getting, 'Change size');
-  await see(getting, 'can mean two numbers. Type 1000 or 1');
+  await see(getting, 'can mean two numbers: write 1000 or 1');
   await getting.locator('summary', { hasText: /cop(y|ies)$/ }).click();
   await click(getting, 'Do not keep: Kept');
   const question = getting.getByRole('group', { name: 'Do not keep' });
@@ -460,6 +460,8 @@ test('a newcomer joins on the page, and a link of a followed folder leads to its
   await page.getByRole('alert').waitFor();
   await page.getByLabel('Invitation code').fill(code);
   await click(page, 'Join');
+  await see(page.getByRole('dialog'), 'This is an open network');
+  await click(page, 'Join anyway');
   await see(page, 'Connected.');
   await opening;
   assert.match(String(newcomer.read('units')), /KillMode=process -- .* join /);
@@ -487,7 +489,7 @@ test('the page starts a second circle, restarts, switches, leaves and quits', as
   const friend = await visit(await rejoiner.run('open', '--print'));
   await see(friend, /one other computer is here/i);
   await newcomer.run('remove', '1', '--network', 'choir');
-  await friend.getByRole('link', { name: 'Use a new code' }).click();
+  await click(friend, 'Use a new code');
   await friend.getByLabel('Invitation code').fill(await newcomer.run('invite', '--network', 'choir'));
   await click(friend, 'Join');
   await see(friend, /one other computer is here/i);

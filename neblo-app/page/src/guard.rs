@@ -8,7 +8,7 @@ use axum::{
     extract::{Request, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     middleware::Next,
-    response::{Html, IntoResponse, Response},
+    response::{Html, IntoResponse, Redirect, Response},
 };
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -103,6 +103,12 @@ impl Guard {
             && headers.get_all(header::ORIGIN).iter().all(|named| *named == origin)
     }
 
+    /// Whether somebody has typed `localhost` for the page's address. Its session belongs to the other spelling.
+    fn is_typed_as_localhost(&self, request: &Request) -> bool {
+        let host = format!("localhost:{}", self.port());
+        request.uri() == "/" && request.headers().get(header::HOST).is_some_and(|named| *named == host)
+    }
+
     fn has_session(&self, headers: &HeaderMap) -> bool {
         let key = headers.get(KEY_HEADER).and_then(|key| key.to_str().ok());
         key.is_some_and(|key| self.sessions.lock().admits(key))
@@ -113,6 +119,8 @@ impl Guard {
 pub(crate) async fn check_site(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let mut response = if guard.is_own_site(request.headers()) {
         next.run(request).await
+    } else if guard.is_typed_as_localhost(&request) {
+        Redirect::temporary(&format!("http://{}/", guard.address)).into_response()
     } else {
         refuse(StatusCode::FORBIDDEN, "this page answers only at its own address")
     };

@@ -52,7 +52,10 @@ pub(crate) async fn check_user(
         spawn_blocking(move || Some(find_owner(client, server?))).await.ok().flatten().unwrap_or(Owner::Gone)
     };
     let reason = match *owner.get_or_init(look).await {
-        Owner::Unknown => return next.run(request).await,
+        Owner::Unknown => {
+            request.extensions_mut().insert(Owner::Unknown);
+            return next.run(request).await;
+        }
         Owner::User(user) if [Some(ROOT), find_user_id(), guard.guest()].contains(&Some(user)) => {
             // A port that the browser asks for must let its user in.
             request.extensions_mut().insert(Owner::User(user));

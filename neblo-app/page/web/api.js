@@ -7,13 +7,15 @@ const SECRET = 'neblo-secret';
 // Another user's page may once have run at this address, and may still be open. It can read all storage, so these two stay in memory.
 const pass = document.querySelector('meta[name=pass]').content;
 let key = '';
+/** Names the run of the node for which the key holds. */
+export let run = null;
 document.querySelector('meta[name=pass]').remove();
 
 /** A failure with a cause and a next step. `code` is the node's, or `locked` without a session. */
 export class Problem extends Error {
-  constructor({ code, message, hint, next }) {
+  constructor({ code, message, next }) {
     super(message);
-    Object.assign(this, { code, hint, next });
+    Object.assign(this, { code, next });
   }
 }
 
@@ -31,7 +33,7 @@ export async function enter() {
 async function renewKey(refused) {
   const [secret, encode] = [localStorage.getItem(SECRET), text => new TextEncoder().encode(text)];
   if (!secret) return false;
-  const { run } = await (await fetch('/session', { credentials: 'omit' }).catch(explain)).json();
+  ({ run } = await (await fetch('/session', { credentials: 'omit' }).catch(explain)).json());
   const signer = await crypto.subtle.importKey('raw', encode(secret), { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
   key = [...new Uint8Array(await crypto.subtle.sign('HMAC', signer, encode(run + pass)))].map(byte => byte.toString(16).padStart(2, '0')).join('');
   return key !== refused;

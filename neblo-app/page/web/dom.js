@@ -61,7 +61,7 @@ function update(node, child, identity) {
     if (name === 'onmount') last || queueMicrotask(() => value(node));
     // A listener that returns `false` would cancel its event.
     else if (name.startsWith('on')) node[name] = value ? event => void value(event) : null;
-    else if (child.name === 'input' && (name === 'value' || name === 'checked')) node[name] === value || (node[name] = value);
+    else if (['input', 'textarea'].includes(child.name) && (name === 'value' || name === 'checked')) node[name] === value || (node[name] = value);
     else if (value === before[name]) continue;
     else if (value == null || value === false) node.removeAttribute(name);
     else node.setAttribute(name, value === true ? '' : value);

@@ -74,8 +74,11 @@ export function formatDate(day) {
   return Number.isNaN(date.getTime()) ? texts.furtherNotice : date.toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
 }
 
-/** Turns a message of the node into a sentence. */
-export const formatSentence = text => text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');
+/** Turns a text of the node into a sentence. Each error of the system ends with its number, which helps only in a terminal. */
+export function formatSentence(message) {
+  const text = message.replace(/ \(os error -?\d+\)/g, '');
+  return text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');
+}
 
 /** Removes case and accents, for comparing. */
 export const fold = text => text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase();

@@ -3,14 +3,14 @@
 import { enter } from './api.js';
 import { draw, h } from './dom.js';
 import { watchDrops } from './dropping.js';
-import { keepPolling, listen, nameNetwork, poll, redraw, state } from './state.js';
+import { explainCutOff, keepPolling, listen, nameNetwork, poll, redraw, state } from './state.js';
 import { findPlace, goTo } from './places.js';
 import { texts } from './texts.js';
-import { empty, icon, lossDialog } from './widgets.js';
+import { empty, icon, questionDialog } from './widgets.js';
 import { chooserDialog } from './views/chooser.js';
 import { countActive, downloadsView, noticeOfArrivals } from './views/downloads.js';
 import { friendsView } from './views/friends.js';
-import { headline, openNotice } from './views/headline.js';
+import { headline, openNotice, settingsNotice } from './views/headline.js';
 import { countNew, lookView } from './views/look.js';
 import { circleNotice } from './views/recovery.js';
 import { settingsView } from './views/settings.js';
@@ -30,11 +30,12 @@ let isDragging = false;
 
 function frame() {
   if (state.cutOff) {
-    const { title, text } = texts.cutOff[(state.cutOff === 'not_running' && state.ending) || state.cutOff];
-    return h('main.alone', {}, empty(state.cutOff === 'locked' ? 'lock' : 'moon', title, text, state.ending !== 'restarting' && h('code', {}, 'neblo open')));
+    const cause = explainCutOff();
+    const { title, text } = texts.cutOff[cause];
+    return h('main.alone', {}, empty(state.cutOff === 'locked' ? 'lock' : 'moon', title, text, cause !== 'restarting' && h('code', {}, 'neblo open')));
   }
   if (!state.status) return null;
-  if (state.status.is_new) return h('main.alone', {}, welcomeView());
+  if (state.status.is_new) return [h('main.alone', {}, welcomeView()), questionDialog()];
   const current = VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
   document.title = `${texts.views[current.name]} · ${nameNetwork()} · NEBLO`;
   const tab = ({ name, symbol, count }) =>
@@ -44,10 +45,10 @@ function frame() {
     h('aside.side', {},
       h('div.brand', {}, h('img', { src: '/icon.svg', alt: '' }), h('div', {}, h('strong', {}, 'NEBLO'), h('span', {}, nameNetwork()))),
       h('nav', {}, VIEWS.map(tab))),
-    h('main.content', {}, headline(), openNotice(), circleNotice(), h('div.view', { key: current.name }, current.view())),
+    h('main.content', {}, headline(), settingsNotice(), openNotice(), circleNotice(), h('div.view', { key: current.name }, current.view())),
     noticeOfArrivals(),
     chooserDialog(),
-    lossDialog(),
+    questionDialog(),
     isDragging && h('div.curtain', {}, icon('up'), h('p', {}, texts.share.release)),
   ];
 }

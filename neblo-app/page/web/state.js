@@ -1,10 +1,13 @@
 // The page's copy of what the node knows. The node keeps everything that matters, so closing the page loses nothing.
 
-import { get } from './api.js';
+import { get, run } from './api.js';
 
 const POLL_EVERY = 1000;
 /** A list of publications makes the node look at the user's drives, so only every fifth poll asks for it. */
 const LIST_EVERY = 5;
+
+/** A node that is not back after this time has failed to start. */
+const RESTARTS_WITHIN = 60_000;
 
 const ALWAYS = ['status', 'use', 'wishes', 'transfers', 'connections'];
 
@@ -14,7 +17,7 @@ export const HIDES_AMONG = 3;
 export const state = {
   /** `locked` or `not_running` while the page cannot talk to its node. */
   cutOff: null,
-  /** `restarting`, `quit` or `left` if the user has ended the node. */
+  /** If the user has ended the node: `how`, which is `restarting`, `quit` or `left`, in which `run`, and `at` what time. */
   ending: null,
   status: null,
   use: { uploads: 0, connections: 0, downloads: 0 },
@@ -71,7 +74,7 @@ export async function poll(withLists = true) {
   // An older answer must not bring back a node that has ended since.
   if (!isLatest) return redraw();
   const code = answers[0].reason?.code;
-  if (state.cutOff && !code) state.ending = null;
+  if (!code && state.ending?.run !== run) state.ending = null;
   state.cutOff = code === 'locked' || code === 'not_running' ? code : null;
   if (!state.cutOff) listeners.poll.forEach(listener => listener());
   redraw();
@@ -94,6 +97,13 @@ export function countOthers() {
   const { computers, subgroup, circle } = state.status;
   const here = Math.max(0, (computers?.here ?? subgroup?.members ?? 1) - 1);
   return { here, people: circle ? Math.max(0, circle.people_here - 1) : here, away: computers?.away ?? [] };
+}
+
+/** Says why the page cannot talk to its node. */
+export function explainCutOff() {
+  const { cutOff, ending } = state;
+  const hasFailedToStart = ending?.how === 'restarting' && performance.now() - ending.at > RESTARTS_WITHIN;
+  return cutOff === 'not_running' && ending && !hasFailedToStart ? ending.how : cutOff;
 }
 
 export const nameNetwork = () => state.status.circle?.title ?? state.status.network;
@@ -126,4 +136,5 @@ export async function waitUntilReady(signal) {
 }
 
 export const findProblem = place => problems.get(place);
+export const clearProblem = place => problems.delete(place);
 export const isRunning = place => running.has(place);

@@ -3,7 +3,7 @@
 import { Problem, post } from './api.js';
 import { h } from './dom.js';
 import { formatSentence, splitName } from './format.js';
-import { act, findProblem, isRunning, redraw } from './state.js';
+import { act, clearProblem, findProblem, isRunning, redraw } from './state.js';
 import { texts } from './texts.js';
 
 const SHEET = 'M6 3h8l5 5v13H6zM14 3v5h5';
@@ -84,21 +84,17 @@ export function dialog(look, label, close, attributes, ...children) {
   return h('dialog', { key: look, class: look, 'aria-label': label, onmount: node => node.showModal(), oncancel, ...attributes }, children);
 }
 
-/** The next step in the page's words. Without those, it shows the node's `hint`, which may be for a terminal. */
-export function advice(hint, next) {
+/** The node's next step in the page's words. One that only a command can take has none. */
+export function advice(next) {
   const words = next?.step === 'advice' ? next.text : texts.steps[next?.step];
-  if (words) return h('span.advice', {}, formatSentence(words));
-  return hint && h('span.advice', {}, /neblo \w| --?[a-z]/.test(hint) ? texts.inTerminal(hint.replaceAll('`', '')) : formatSentence(hint));
+  return words && h('span.advice', {}, formatSentence(words));
 }
-
-/** The node's advice for a closed router. Where that names options of the commands, the page names its own way. */
-export const adviseOnReach = hint => (/neblo \w| --?[a-z]/.test(hint ?? '') ? h('span.advice', {}, texts.friends.openRouter) : advice(hint));
 
 export const problemAt = place => showProblem(findProblem(place));
 
 export function showProblem(problem) {
   if (!problem) return null;
-  return h('p.problem', { role: 'alert' }, formatSentence(problem.message || texts.noAnswer), ' ', advice(problem.hint, problem.next));
+  return h('p.problem', { role: 'alert' }, formatSentence(problem.message || texts.noAnswer), ' ', advice(problem.next));
 }
 
 let copied = null;
@@ -151,27 +147,29 @@ const nameLastCopies = names => names.length > 0 && h('div.warning.last-copies',
   h('p', {}, texts.lastCopies(names.length)),
   h('ul', { tabindex: 0 }, names.map(name => h('li', {}, h('bdi', {}, name)))));
 
-let loss = null;
+let question = null;
 
-/** Returns once these orders destroy no last copy, or the user has agreed. Otherwise it interrupts the action. */
-export async function confirmLoss(orders) {
-  const names = await findLastCopies(orders);
-  if (!names.length) return;
+/** Asks in a window above the page. Returns once the user agrees. Otherwise it interrupts the action. */
+export async function confirmOrStop(content, { yes, no }) {
   const { promise, resolve } = Promise.withResolvers();
-  loss?.answer(false);
-  loss = { names, answer: isAgreed => ((loss = null), redraw(), resolve(isAgreed)) };
+  question?.answer(false);
+  question = { content, yes, no, answer: isAgreed => ((question = null), redraw(), resolve(isAgreed)) };
   redraw();
   if (!(await promise)) throw new Problem({ code: 'interrupted' });
 }
 
-export function lossDialog() {
-  if (!loss) return null;
-  const { names, answer } = loss;
-  return dialog('loss', texts.deleteForGood, () => answer(false), {},
-    nameLastCopies(names),
-    h('div.buttons', {},
-      button(texts.deleteForGood, () => answer(true), { look: 'danger' }),
-      button(texts.keep, () => answer(false), { autofocus: true })));
+/** Does that if these orders would destroy a last copy. */
+export async function confirmLoss(orders) {
+  const names = await findLastCopies(orders);
+  if (names.length) await confirmOrStop(nameLastCopies(names), { yes: texts.deleteForGood, no: texts.keep });
+}
+
+export function questionDialog() {
+  if (!question) return null;
+  const { content, yes, no, answer } = question;
+  return dialog('confirm', yes, () => answer(false), {},
+    content,
+    h('div.buttons', {}, button(yes, () => answer(true), { look: 'danger' }), button(no, () => answer(false), { autofocus: true })));
 }
 
 /** A button for something that cannot be undone. It asks in place first, with the focus on the harmless answer.
@@ -204,15 +202,23 @@ export function askFirst(place, { label, about, question, orders, work, confirm 
 
 const typedTexts = new Map();
 
-/** A form with one text field. `submit` gets its text, and runs as the action at `place`. */
-export function fieldForm(place, { field, label, look, initial = '', submit, inputmode, isOptional }) {
+/** Returns what the user has typed into the form at `place`, if it is not submitted yet. */
+export const findTyped = place => typedTexts.get(place);
+
+/** Lets the form at `place` show its initial text again. */
+export function resetForm(place) {
+  typedTexts.delete(place);
+  clearProblem(place);
+}
+
+/** A form with one text field, which may have several `rows`. `submit` gets its text, and runs as the action at `place`. */
+export function fieldForm(place, { field, label, look, initial = '', submit, inputmode, isOptional, rows }) {
   const value = typedTexts.get(place) ?? initial;
   const oninput = event => (typedTexts.set(place, event.target.value), redraw());
-  const onsubmit = event => (event.preventDefault(), act(place, async () => (await submit(value.trim()), typedTexts.delete(place))));
+  const onsubmit = event => (event.preventDefault(), act(place, async () => (await submit(value), typedTexts.delete(place))));
+  const attributes = { name: place, value, rows, oninput, required: !isOptional, inputmode, placeholder: field, 'aria-label': field, autocomplete: 'off', spellcheck: 'false' };
   return [
-    h('form.inline', { key: place, onsubmit },
-      h('input', { value, oninput, required: !isOptional, inputmode, placeholder: field, 'aria-label': field, autocomplete: 'off', spellcheck: 'false' }),
-      button(label, null, { type: 'submit', look, place })),
+    h('form.inline', { key: place, onsubmit }, h(rows ? 'textarea' : 'input', attributes), button(label, null, { type: 'submit', look, place })),
     problemAt(place),
   ];
 }

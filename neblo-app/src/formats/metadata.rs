@@ -71,7 +71,7 @@ pub(crate) struct Metadata {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MetadataError {
     /// The name is not a valid file name.
-    #[error("invalid name: {0}; choose another with --name")]
+    #[error("invalid name: {0}")]
     Name(#[from] NameError),
     /// Too many tags.
     #[error("{0} tags are too many; the limit is {MAX_TAGS}")]

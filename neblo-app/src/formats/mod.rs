@@ -7,6 +7,7 @@ pub(crate) mod metadata;
 pub(crate) mod names;
 pub(crate) mod network;
 pub(crate) mod pasted;
+pub(crate) mod paths;
 pub(crate) mod query;
 pub(crate) mod root;
 pub(crate) mod spelling;

@@ -5,6 +5,9 @@ use std::{fmt, str::FromStr};
 use bytesize::ByteSize;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+/// Largest amount that a person can mean: a petabyte.
+const MAX_AMOUNT: u64 = 10_u64.pow(15);
+
 /// A limit in bytes, or in bytes a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cap {
@@ -82,6 +85,32 @@ impl Serialize for Cap {
     }
 }
 
+/// Reads a size or a speed that a person has typed, in bytes or in bytes a second. It also takes a decimal comma, and bits.
+pub(crate) fn read_amount(text: &str) -> Result<Cap, String> {
+    let text = text.trim();
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let number = number.trim_end();
+    // Some people group thousands with a comma, and others with a full stop.
+    if let Some((whole, rest)) = number.split_once([',', '.'])
+        && (1..=3).contains(&whole.len())
+        && !whole.starts_with('0')
+        && rest.len() == 3
+        && let Ok(small) = format!("{whole}.{rest}").parse::<f64>()
+    {
+        let small = if rest.ends_with('0') { small.to_string() } else { format!("{whole}.{rest}0") };
+        return Err(format!("{number:?} can mean two numbers: write {whole}{rest} or {small}"));
+    }
+    let unit = unit.trim_end_matches("/s");
+    let prefix_of_bits = ["bit", "Bit", "bits", "bps"].into_iter().find_map(|bits| unit.strip_suffix(bits));
+    let unit = prefix_of_bits.map_or_else(|| unit.to_owned(), |prefix| format!("{prefix}B"));
+    match format!("{} {unit}", number.replace(',', ".")).parse() {
+        Ok(Cap::Bytes(bytes)) if bytes > MAX_AMOUNT => Err(format!("{text:?} is more than any disk or line takes")),
+        Ok(Cap::Bytes(bits)) if prefix_of_bits.is_some() => Ok(Cap::Bytes(bits.div_ceil(8))),
+        Ok(cap) => Ok(cap),
+        Err(_) => Err(format!("{text:?} is no amount: write a number with its unit, such as 200GB or 20Mbit/s")),
+    }
+}
+
 /// Formats bytes for users: `1.5 MiB`.
 pub(crate) fn human(bytes: u64) -> String {
     ByteSize::b(bytes).to_string()
@@ -122,6 +151,33 @@ mod tests {
             assert_eq!(text.parse(), Ok(Cap::Bytes(bytes)), "{text}");
         }
         assert_eq!("Unlimited".parse(), Ok(Cap::Unlimited));
+    }
+
+    #[test]
+    fn a_typed_amount_is_read_or_refused_with_its_reason() {
+        for (text, bytes) in [
+            ("200GB", 200_000_000_000),
+            (" 1,5 GB ", 1_500_000_000),
+            ("0.001 GB", 1_000_000),
+            ("1.2340 MB", 1_234_000),
+            ("80 Mbit/s", 10_000_000),
+            ("8Mbps", 1_000_000),
+            ("2 MiB/s", 2 << 20),
+            ("512", 512),
+        ] {
+            assert_eq!(read_amount(text), Ok(Cap::Bytes(bytes)), "{text}");
+        }
+        assert_eq!(read_amount("unlimited"), Ok(Cap::Unlimited));
+        for (text, reason) in [
+            ("1,000", "write 1000 or 1"),
+            ("1.500 GB", "write 1500 or 1.5"),
+            ("1,234MB", "write 1234 or 1.2340"),
+            ("1,000,000", "no amount"),
+            ("0", "no amount"),
+            ("999999999 GB", "more than any disk"),
+        ] {
+            assert!(read_amount(text).unwrap_err().contains(reason), "{text}");
+        }
     }
 
     #[test]

@@ -94,7 +94,8 @@ impl Files {
     ///
     /// # Errors
     ///
-    /// The code is damaged or has the paper's path policy, or the folder cannot be used or belongs to another network.
+    /// The code is damaged or has the paper's path policy, or the folder cannot be used or belongs to another network. A new folder
+    /// refuses the code of an open network: that needs [`Options::with_open_network`].
     pub async fn join_circle(data: impl AsRef<Path>, code: &str) -> Result<Self, Problem> {
         Options::from_code(data, code)?.join().await
     }

@@ -35,6 +35,9 @@ pub struct Circle {
     /// This node's codes that more computers have used than they have people, until its user closes or removes them.
     #[serde(default)]
     pub overused_codes: usize,
+    /// This node's codes that were taken back or closed while no friend was here. Friends still let those in.
+    #[serde(default)]
+    pub(crate) untold_codes: usize,
     /// Whether as many computers are online as it has room for, this one included.
     #[serde(default)]
     pub is_full: bool,
@@ -87,6 +90,12 @@ pub(crate) struct ListedCode {
     /// Whether more computers have used it than it has people, until its user closes it or takes it back.
     #[serde(default)]
     pub(crate) is_overused: bool,
+    /// Whether no friend has heard yet that it is taken back or closed.
+    #[serde(default)]
+    pub(crate) is_untold: bool,
+    /// Whether it is for another computer of the founder, such as the one before a recovery.
+    #[serde(default)]
+    pub(crate) is_own: bool,
     /// Peer ids of the computers that have used the code itself, the earliest first.
     #[serde(default)]
     pub(crate) used_by: Vec<String>,

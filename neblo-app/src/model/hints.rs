@@ -69,7 +69,7 @@ pub(crate) fn write_warning(fact: &str, step: &NextStep) -> String {
 pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
     let cancel = |id: &u64| format!("neblo transfers --cancel {id}{selection}");
     match step {
-        NextStep::Advice { text } | NextStep::RunCommand { text } => text.clone(),
+        NextStep::Advice { text } | NextStep::RunCommand { text } | NextStep::BecomeReachable { text } => text.clone(),
         NextStep::StartNode => "start the node again: neblo up".into(),
         NextStep::ListenOnOwnAddress => "this machine has no such address: leave out --listen, and name a router's address with --announce".into(),
         NextStep::ListenElsewhere => "stop the program that has this port, or listen elsewhere: --listen /ip4/0.0.0.0/tcp/0 takes a free port".into(),
@@ -98,6 +98,10 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::AskForAddress => "ask any friend for the message that `neblo address` prints, or for a code, and run `neblo join MESSAGE`; if only your old computer was reachable, send your friends that message from here".into(),
         NextStep::WaitForFriends => format!("check this computer's network connection. If it works, the friend whose computer connects you is away, and your node joins the others by itself when it is back. If that computer has a new address, its user sends the message of `neblo address`, and the others run `neblo join MESSAGE`. {WEB_PORTS_ONLY}"),
         NextStep::RestoreIdentity => "stop the node, and restore the file `identity` from a backup; or ask for a new code: neblo join CODE; a founder takes the recovery text: neblo recover".into(),
+        NextStep::AskForNewCode => "ask for a new code, and join with it".into(),
+        NextStep::TurnOnVpn => "turn on the VPN; or show friends your home's address: `neblo stop`, `neblo up --without-vpn`".into(),
+        NextStep::AnnounceNewAddress => "wait some minutes for DynDNS if you use it; otherwise restart the node with the new address in --announce, and send your friends the message from `neblo address`".into(),
+        NextStep::AnnounceWayIn => "let a friend found the circle, or name a way in with --announce".into(),
         NextStep::ListCodes => {
             "`neblo remove` lists your codes with numbers, and takes a code that you sent; `neblo unpublish` stops sharing a file".into()
         }
@@ -147,6 +151,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::AllowCopies => "to allow them, add --copies".into(),
         NextStep::PublishNow => "to share it at once, use --now".into(),
         NextStep::ChooseWhen => "add --later for the next batch, or --now".into(),
+        NextStep::UnpublishNow => "it is still shared; wait for more friends, or take it back at once with --now".into(),
         NextStep::WaitForKeeper => {
             "wait until one is back; keeper and leader need this release, and the keeper your times for batches".into()
         }
@@ -158,6 +163,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         }
         NextStep::Disconnect => "stop a `neblo connect`, and try again".into(),
         NextStep::Unexpose => "stop one: neblo unpublish LINK".into(),
+        NextStep::AdmitUser => "if you mean to let another user in, add --user and that id".into(),
     }
 }
 

@@ -81,6 +81,9 @@ pub(crate) struct KeeperStatus {
     /// Whether other users of this computer can read the copies, because their disk has no rights.
     #[serde(default)]
     pub(crate) is_exposed: bool,
+    /// The size of the whole disk, if that is less than `size`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) smaller_disk: Option<u64>,
     /// Earlier folders that still hold copies.
     #[serde(default)]
     pub(crate) left_behind: Vec<LeftFolder>,
@@ -99,6 +102,9 @@ pub(crate) struct LeftFolder {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct KeeperSummary {
+    /// Most bytes of all copies.
+    #[serde(default)]
+    pub(crate) size: Option<u64>,
     pub(crate) trouble: Option<KeeperTrouble>,
     pub(crate) kept: usize,
     /// Those of `kept` that it has yet to read again.

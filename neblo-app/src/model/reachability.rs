@@ -7,7 +7,7 @@ use neblo_host::reachability::{
 use super::hints::write_warning;
 use crate::config::CONFIG_FILE;
 use crate::model;
-use crate::problem::{Code, NextStep, NodeProblem};
+use crate::problem::{Code, NextStep, NodeProblem, is_for_terminal};
 
 /// The way out for friends who cannot open a port.
 const MEET: &str =
@@ -37,31 +37,33 @@ pub(crate) fn describe(facts: &Reachability, could_meet: bool) -> model::Reachab
 
 /// Words an obstacle, with the step that removes it.
 pub(crate) fn explain_obstacle(obstacle: &Obstacle) -> Option<NodeProblem> {
-    let (message, text) = match obstacle {
-        Obstacle::Offline => {
-            let problem = NodeProblem::new(Code::Unreachable, "this computer has no network connection");
-            return Some(problem.advise("connect it to a network; the node then joins the others by itself"));
+    let problem = |message: String| NodeProblem::new(Code::Unreachable, message);
+    Some(match obstacle {
+        Obstacle::Offline => problem("this computer has no network connection".to_owned())
+            .advise("connect it to a network; the node then joins the others by itself"),
+        Obstacle::InterfaceDown(name) => problem(format!(
+            "the node may use only the interface {name}, which is down or missing, so it sends nothing"
+        ))
+        .advise(format!(
+            "turn on that VPN or network; or correct or delete `interface` in {CONFIG_FILE}, and restart the node"
+        )),
+        Obstacle::VpnDown => {
+            problem("you have joined through a VPN, and none is on now, so the node sends nothing".to_owned())
+                .next(NextStep::TurnOnVpn)
         }
-        Obstacle::InterfaceDown(name) => (
-            format!("the node may use only the interface {name}, which is down or missing, so it sends nothing"),
-            format!("turn on that VPN or network; or correct or delete `interface` in {CONFIG_FILE}, and restart the node"),
-        ),
-        Obstacle::VpnDown => (
-            "you have joined through a VPN, and none is on now, so the node sends nothing".to_owned(),
-            "turn on the VPN; or show friends your home's address: `neblo stop`, `neblo up --without-vpn`".to_owned(),
-        ),
-        Obstacle::UnknownName(name) => (
-            format!("your announced name {name} has no address"),
-            "check your internet connection, the name's spelling, and DynDNS in your router".to_owned(),
-        ),
-        Obstacle::StaleAnnouncement(announced, actual) => (
-            format!("your address has changed to {actual}, and the announced {announced} leads elsewhere"),
-            "wait some minutes for DynDNS if you use it; otherwise restart the node with the new address in --announce, and send your \
-             friends the message from `neblo address`".to_owned(),
-        ),
+        Obstacle::UnknownName(name) => problem(format!("your announced name {name} has no address"))
+            .advise("check your internet connection, the name's spelling, and DynDNS in your router"),
+        Obstacle::StaleAnnouncement(announced, actual) => {
+            problem(format!("your address has changed to {actual}, and the announced {announced} leads elsewhere"))
+                .next(NextStep::AnnounceNewAddress)
+        }
         _ => return None,
-    };
-    Some(NodeProblem::new(Code::Unreachable, message).next(NextStep::RunCommand { text }))
+    })
+}
+
+/// Turns advice on reachability into a step, so that the page has its own words where that names options.
+pub(crate) fn classify_advice(text: String) -> NextStep {
+    if is_for_terminal(&text) { NextStep::BecomeReachable { text } } else { NextStep::Advice { text } }
 }
 
 /// Says why the node tells an address, or withholds it.

@@ -28,6 +28,9 @@ pub(crate) struct NodeNeed {
     /// The publications that the user has taken back, and that a keeper may still show.
     #[serde(default)]
     pub(crate) unconfirmed: Vec<super::Unconfirmed>,
+    /// The codes of whose end no friend has heard.
+    #[serde(default)]
+    pub(crate) untold_codes: usize,
 }
 
 impl NodeUse {
@@ -99,6 +102,9 @@ pub(crate) struct ListedExposure {
     /// Whether its user has agreed to serve among those who are online. That lifts only the pause `auto`.
     #[serde(default)]
     pub(crate) allows_weak: bool,
+    /// Whether no program listens at its address.
+    #[serde(default)]
+    pub(crate) is_unused: bool,
 }
 
 /// Stops exposing the address of a link.
@@ -159,7 +165,11 @@ pub(crate) struct KeptConnection {
     pub(crate) link: String,
     /// The address, once it takes connections.
     pub(crate) at: Option<String>,
-    /// The reason why it has failed.
+    /// Whether a tunnel is open. Otherwise, the next connection opens one.
+    pub(crate) is_connected: bool,
+    /// Whether the service cannot be used until the user connects again.
+    pub(crate) has_ended: bool,
+    /// The reason for that, or why the last connection has failed.
     pub(crate) problem: Option<super::hints::ApiProblem>,
 }
 

@@ -93,6 +93,9 @@ pub struct Status {
     /// Whether the user agrees to share among fewer than four computers. `None` if nobody has asked yet about all who are online.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allows_weak: Option<bool>,
+    /// Present while the node waits for more people, or for its user's trust in those who are here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) missing_consent: Option<MissingConsent>,
     /// Number of other computers that the user's consent names. It holds only while no other one is online.
     #[serde(default)]
     pub(crate) trusted_computers: usize,
@@ -138,6 +141,15 @@ pub struct Status {
     /// Why the node cannot use the files of its data directory, with the remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) disk_trouble: Option<String>,
+    /// The mistake in the settings, if the node could not start with them again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) settings_trouble: Option<String>,
+    /// The limits on speed, and the folder for the page's downloads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) preferences: Option<super::Preferences>,
+    /// The advice of `reachability`, typed.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
+    pub(crate) reach_step: Option<crate::problem::NextStep>,
     /// A lack of places at relays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) places: Option<String>,
@@ -153,6 +165,20 @@ pub struct Status {
     /// Connections and tunnels that were cut off since the start, because those buffers were full.
     #[serde(default)]
     pub(crate) memory_cuts: u64,
+}
+
+/// Fewer than four people are here, and the user has not agreed to that. Only what has begun earlier goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct MissingConsent {
+    /// The people who are here, the user included.
+    pub(crate) people: usize,
+    /// The user's downloads that still get data.
+    pub(crate) downloads: usize,
+    /// Streams over which others still fetch from this node.
+    pub(crate) uploads: usize,
+    /// Open tunnels to services, and to those of this node. Each still takes new connections.
+    pub(crate) tunnels: usize,
 }
 
 /// The limit on the bytes that a node relays for others.

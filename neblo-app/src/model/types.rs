@@ -27,6 +27,9 @@ pub struct Invitation {
     /// The user's next step if the code does not work everywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next_step: Option<String>,
+    /// The same step, typed.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::hints::read_known_step")]
+    pub(crate) next: Option<crate::problem::NextStep>,
     /// In a circle: most people that the code counts as. With 0, its computers count as the inviter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) people: Option<u8>,

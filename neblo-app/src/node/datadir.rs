@@ -208,7 +208,9 @@ fn explain(path: &Path, error: &LockError) -> Problem {
     let problem = Problem::usage(error.to_string());
     match error {
         LockError::Unusable { source, .. } if path.is_dir() => problem.hint(own_files::advise(path, source)),
-        _ => problem,
+        LockError::Unusable { .. } => problem.hint("choose another with --data-dir, or allow writing to it"),
+        LockError::DataDirInUse { .. } => problem.hint("stop that one, or give this one another --data-dir"),
+        LockError::DiskFull { .. } => problem,
     }
 }
 
@@ -236,7 +238,7 @@ mod tests {
         let error = LockError::Unusable { dir: dir.path().into(), source: ErrorKind::PermissionDenied.into() };
         assert!(explain(dir.path(), &error).hint.unwrap().contains("chown"));
         // A service may have no home folder.
-        assert_eq!(explain(&dir.path().join("none"), &error).hint, None);
+        assert!(explain(&dir.path().join("none"), &error).hint.unwrap().starts_with("choose another with --data-dir"));
     }
 
     #[cfg(unix)]

@@ -10,7 +10,10 @@ use super::{datadir::DataDir, integrity::IDENTITY_FILE, net::Net};
 use crate::{
     config::{CONFIG_FILE, Config, Paths, Policy, bootstrap_peer},
     formats::codes::address::Reach,
-    model::{Computers, reachability::explain_obstacle},
+    model::{
+        Computers,
+        reachability::{classify_advice, explain_obstacle},
+    },
     problem::{Code, NextStep, NodeProblem, quote},
 };
 
@@ -53,7 +56,7 @@ fn explain_lost_friends(net: &Net, known: &[Multiaddr]) -> NodeProblem {
             _ if facts.vpn.is_some() => "your friends join through this computer, but its VPN keeps them out",
             _ => "your friends join through this computer, but nobody can reach it from outside",
         };
-        let next = net.reachability().to_do.map(|text| NextStep::RunCommand { text });
+        let next = net.reachability().to_do.map(classify_advice);
         return unreachable(message).next(next.unwrap_or(NextStep::WaitForFriends));
     }
     let failure = net.find_dial_failure(ways_in.into_iter().filter_map(|address| bootstrap_peer(address).ok()));

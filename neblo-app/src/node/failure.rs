@@ -24,7 +24,7 @@ pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
         Failure::CircleFull => unreachable.advise(
             "wait until another computer goes offline, or ask the founder to set `subgroup_size = 150` in neblo.toml and to restart",
         ),
-        Failure::CodeRefused | Failure::Removed => unreachable.advise("ask for a new code, and join with it"),
+        Failure::CodeRefused | Failure::Removed => unreachable.next(NextStep::AskForNewCode),
         Failure::Refused => unreachable.advise("the others are busy, or you have asked too often: wait some seconds"),
         Failure::StreamRefused(Refusal::Full) => {
             unreachable.advise("too many may be using it now: try again in a minute")

@@ -22,6 +22,8 @@ use crate::{
 const INVITED: &str = "invited";
 /// Database setting that is set while a new directory has got no network yet. A refused code leaves an identity behind.
 const AWAITS_NETWORK: &str = "awaits network";
+/// The file in the data directory with the title of its circle, if that differs from the network's name.
+const TITLE_FILE: &str = "title";
 
 #[derive(Debug)]
 struct HostStorage {
@@ -201,13 +203,29 @@ pub(crate) fn prepare_to_accept(
     Ok(Host::builder(HostStorage { pasted_secret, ..HostStorage::new(data, &config) })?)
 }
 
+/// Saves the title of a circle beside the database, which a running node locks. The pages of the user's other circles show it.
+pub(crate) fn save_title(data_dir: &Path, title: &str) {
+    if read_title(data_dir).as_deref() != Some(title)
+        && let Err(error) = neblo_durable::replace_file(&data_dir.join(TITLE_FILE), title.as_bytes())
+    {
+        tracing::debug!(target: "neblo", %error, "cannot save the title of the circle");
+    }
+}
+
+pub(crate) fn read_title(data_dir: &Path) -> Option<String> {
+    std::fs::read_to_string(data_dir.join(TITLE_FILE)).ok().filter(|title| check_title(title).is_ok())
+}
+
 /// Explains why this node is no member any more, without waiting for the protocol.
 pub(super) fn explain_lost_place(host: &Host) -> Option<NodeProblem> {
     if host.has_new_identity() {
         return Some(explain_new_identity());
     }
-    let message = "your invitation has been taken back or closed, or that of the friend who invited you";
-    host.is_removed().then(|| ask_for_code(message))
+    host.is_removed().then(explain_removal)
+}
+
+pub(super) fn explain_removal() -> NodeProblem {
+    ask_for_code("your invitation has been taken back or closed, or that of the friend who invited you")
 }
 
 fn explain_new_identity() -> NodeProblem {
@@ -215,7 +233,7 @@ fn explain_new_identity() -> NodeProblem {
 }
 
 fn ask_for_code(message: &str) -> NodeProblem {
-    NodeProblem::new(Code::Unreachable, message).advise("ask for a new code, and join with it")
+    NodeProblem::new(Code::Unreachable, message).next(NextStep::AskForNewCode)
 }
 
 /// Explains what keeps this node out of its circle, or its friends away from it.

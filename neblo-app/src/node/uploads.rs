@@ -1,8 +1,11 @@
 //! Sends content to a requester, for publications and copies alike.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use neblo_behaviour::swarm::AnonymousStream;
+use tokio::io::DuplexStream;
+use tokio_util::compat::Compat;
 
 use super::served_streams::{ActiveStream, Activity};
 use crate::{
@@ -12,6 +15,15 @@ use crate::{
         serve_from, serve_growing,
     },
 };
+
+/// A stream to content on this computer.
+pub(super) type LocalStream = Compat<DuplexStream>;
+
+/// Serves content to this node's own downloads.
+pub(super) trait LocalSource: Debug + Send + Sync {
+    /// Opens a stream to the publication of `root`, if it has that.
+    fn open_local(&self, root: &Root) -> Option<LocalStream>;
+}
 
 /// This node's line, as all uploads share it. Cheap to clone.
 #[derive(Clone, Debug)]

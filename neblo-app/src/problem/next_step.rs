@@ -22,7 +22,7 @@ pub(crate) struct NodeProblem {
 pub(crate) enum NextStep {
     /// Something to do outside NEBLO. All front ends show the same words.
     Advice { text: String },
-    /// Something that only a command can do.
+    /// Something that only a command can do. The page leaves it out.
     RunCommand { text: String },
 
     /// Start the node.
@@ -61,6 +61,16 @@ pub(crate) enum NextStep {
     WaitForFriends,
     /// Restore the identity, or else take a new code or the recovery text.
     RestoreIdentity,
+    /// Ask a friend for a new code, and join with it.
+    AskForNewCode,
+    /// Let friends in through the router. The text names the options that do it.
+    BecomeReachable { text: String },
+    /// Turn on the VPN, or go on without one.
+    TurnOnVpn,
+    /// Wait for DynDNS, or announce the new address.
+    AnnounceNewAddress,
+    /// Let a friend found the circle, or announce a way in.
+    AnnounceWayIn,
 
     /// Copy the link again.
     CopyWholeLink,
@@ -128,6 +138,8 @@ pub(crate) enum NextStep {
     PublishNow,
     /// Say whether it happens at once, or with the next batch.
     ChooseWhen,
+    /// Wait for more people, or unpublish at once.
+    UnpublishNow,
     /// Wait until a keeper of this release is online.
     WaitForKeeper,
     /// Look at what this node keeps for others.
@@ -143,6 +155,29 @@ pub(crate) enum NextStep {
     Disconnect,
     /// Stop exposing another address.
     Unexpose,
+    /// Let another user of this computer in.
+    AdmitUser,
+}
+
+impl NextStep {
+    /// Takes a step that is in words already, such as the hint of a command that the page has run.
+    pub(crate) fn from_hint(text: String) -> Self {
+        if is_for_terminal(&text) { Self::RunCommand { text } } else { Self::Advice { text } }
+    }
+}
+
+/// Whether a text names a command or an option.
+pub(crate) fn is_for_terminal(text: &str) -> bool {
+    let starts = [" -", " --", "`--", "neblo "];
+    starts.iter().flat_map(|start| text.split(start).skip(1)).any(|rest| rest.starts_with(char::is_lowercase))
+}
+
+/// Cuts a warning or note before its advice for a terminal. Those have text alone, in which a semicolon follows the fact.
+pub(crate) fn remove_terminal_advice(text: &mut String) {
+    let mut clauses = text.split_inclusive([';', '\n']);
+    let mut kept = clauses.next().unwrap_or_default().to_owned();
+    kept.extend(clauses.take_while(|clause| !is_for_terminal(clause)));
+    *text = kept.trim_end_matches([';', '\n']).to_owned();
 }
 
 impl NodeProblem {
@@ -182,7 +217,7 @@ impl fmt::Display for NodeProblem {
 
 impl From<Problem> for NodeProblem {
     fn from(Problem { code, message, hint }: Problem) -> Self {
-        Self { code, message, next: hint.map(|text| NextStep::RunCommand { text }) }
+        Self { code, message, next: hint.map(NextStep::from_hint) }
     }
 }
 

@@ -38,9 +38,9 @@ pub(crate) fn advise(data_dir: &Path, error: &io::Error) -> String {
         }
         ErrorKind::NotFound => "check that its folder exists",
         _ if is_unsupported(error) => {
-            "its drive cannot sync or lock files, like some network shares: choose a local folder with --data-dir"
+            "its drive cannot sync or lock files, like some network shares: choose a local folder as the data directory"
         }
-        _ => "check its disk and restart the node, or choose another folder with --data-dir",
+        _ => "check its disk and restart the node, or choose another data directory",
     };
     advice.to_owned()
 }

@@ -44,7 +44,14 @@ fn only_a_first_start_needs_the_choice_of_an_open_network() {
 
     run_in(&data, &[&["up", "--open", "--background"][..], &LISTEN].concat()).expect(0);
     run_in(&data, &["stop"]).expect(0);
-    assert_eq!(start(&data, &["up"]).status()["is_open"], true);
+    let first = start(&data, &["up"]);
+    assert_eq!(first.status()["is_open"], true);
+
+    let (code, friend) = (first.run(&["invite"]).expect(0).stdout, dir.path().join("friend"));
+    let said = run_in(&friend, &[&["join", code.trim(), "--background"][..], &LISTEN].concat()).expect(2).stderr;
+    assert!(said.contains("open network") && said.contains("--open") && !friend.exists(), "{said}");
+    start(&friend, &["join", code.trim(), "--open"]).kill();
+    assert_eq!(start(&friend, &["join", code.trim()]).status()["is_open"], true);
 }
 
 #[test]

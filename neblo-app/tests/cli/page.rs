@@ -22,8 +22,8 @@ fn ask(address: &str, host: &str, path: &str) -> String {
 #[test]
 fn the_page_is_open_to_its_token_alone_and_no_log_has_one() {
     let dir = tempfile::tempdir().unwrap();
-    let unused = run(&["open", "--print", "--data-dir", dir.path().to_str().unwrap()]).expect(3);
-    assert!(unused.stderr.contains("neblo join"), "{unused:?}");
+    let unused = run(&["open", "--json", "--data-dir", dir.path().to_str().unwrap()]).expect(3);
+    assert!(unused.stdout.contains("neblo join"), "{unused:?}");
     let node = Node::start(dir.path(), &LISTEN);
     let opened = node.run(&["open", "--json"]).expect(0).json().remove(0);
     let (at, _) = opened["address"].as_str().unwrap().trim_start_matches("http://").split_once("/#token=").unwrap();

@@ -124,7 +124,7 @@ impl Net {
         let dir = self.make_data_dir();
         let mut command = tie(&self.program(self.nodes.len()));
         let code = invitation["code"].as_str().unwrap();
-        command.args(["join", code, "--data-dir"]).arg(&dir);
+        command.env("NEBLO_OPEN", "1").args(["join", code, "--data-dir"]).arg(&dir);
         if code.parse::<neblo_host::JoinCode>().unwrap().meets {
             command.arg("--meet-through-ipfs");
         }

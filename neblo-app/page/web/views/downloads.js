@@ -97,7 +97,7 @@ function describe(transfer, kind) {
   const amount = total > 0 && words.amount(formatSize(done), formatSize(total));
   const cancel = askFirst(place, { label: words.cancel, about: name, question: words.cancelQuestion, work: call('cancel') });
   const bar = h('progress', { max: Math.max(1, total), value: done, 'aria-label': name, class: transfer.state !== 'running' && 'still' });
-  const why = reason && reason !== PAUSED && h(isActive(transfer) ? 'p.note' : 'p.problem', {}, formatSentence(reason), ' ', transfer.state === 'waiting' && words.goesOn);
+  const why = reason && reason !== PAUSED && h(isActive(transfer) ? 'p.note' : 'p.problem', {}, formatSentence(reason), ' ', transfer.state === 'waiting' && !state.status.circle?.is_removed && words.goesOn);
   const stage = words.stages[reason === PAUSED ? 'paused' : transfer.state];
   const toggle = isActive(transfer)
     ? button(words.pause, call('stop'), { key: 'toggle', symbol: 'pause', place, about: name })

@@ -130,8 +130,7 @@ function discard(draft) {
 addEventListener('beforeunload', event => drafts.length > 0 && event.preventDefault());
 addEventListener('pagehide', () => drafts.forEach(discard));
 
-/** The node's warnings end with options of the commands. */
-const warn = warning => h('p.warning', {}, formatSentence(warning.replace(/[;\n][^;]*( --[a-z]|neblo [a-z]).*$/s, '')));
+const warn = warning => h('p.warning', {}, formatSentence(warning));
 
 /** Names the shared files that tell a place, a name or a camera. */
 export function revealsNote({ reveals }) {

@@ -1,10 +1,10 @@
 // Friends: who is here, who could learn what, and whether others reach this node.
 
 import { h } from '../dom.js';
-import { formatDuration, formatSize } from '../format.js';
+import { formatDuration, formatSentence, formatSize } from '../format.js';
 import { HIDES_AMONG, countOthers, nameNetwork, state } from '../state.js';
 import { texts } from '../texts.js';
-import { adviseOnReach, button, heading } from '../widgets.js';
+import { advice, button, heading } from '../widgets.js';
 import { circle } from './circle.js';
 import { codesSection, invite, inviteSection } from './invite.js';
 import { addressSection, isRecoveryDue, recoverySection } from './recovery.js';
@@ -29,12 +29,13 @@ function hidingCard() {
 }
 
 function reachCard() {
-  const { state: how, is_tested: isTested, to_do: next } = state.status.reachability;
+  const { state: how, is_tested: isTested } = state.status.reachability;
+  const next = state.status.reach_step;
   const isDirect = how === 'public' || how === 'forwarded';
   const verdict = isDirect ? (isTested ? 'direct' : 'untested') : how;
   const mood = { direct: 'good', relayed: 'good', checking: 'busy', unreachable: 'bad' }[verdict] ?? 'warn';
   const { title, text } = words.reached[verdict];
-  return card(words.reach, mood, title, h('p.note', {}, text), next && h('p.note', {}, adviseOnReach(next)));
+  return card(words.reach, mood, title, h('p.note', {}, text), next && h('p.note', {}, advice(next)));
 }
 
 function peopleFacts() {
@@ -67,11 +68,11 @@ export function friendsView() {
   // While nobody is here, a new address may be all that matters.
   const isCutOff = ['send_address', 'ask_for_address', 'wait_for_friends'].includes(state.status.next?.step);
   return [
-    heading(texts.views.friends, words.lead(nameNetwork()), button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
+    heading(texts.views.friends, words.lead(nameNetwork()), !state.status.circle?.is_removed && button(texts.invite.title, invite, { look: 'main', symbol: 'friends', place: 'invite' })),
     inviteSection(),
     isCutOff && addressSection(),
     isRecoveryDue() && recoverySection(),
-    state.status.decoder_fault && h('p.warning', {}, words.decoderFault(state.status.decoder_fault)),
+    state.status.decoder_fault && h('p.warning', {}, formatSentence(words.decoderFault(state.status.decoder_fault)), ' ', words.decoderNext),
     (state.status.outdated_peers ?? []).map(peer => h('p.warning', {}, words.outdated(peer))),
     skew > CLOCK_TOLERANCE && h('p.warning', {}, words.clock(formatDuration(skew))),
     h('section.picture', { class: 'card' },

@@ -11,7 +11,7 @@ import { texts } from '../texts.js';
 import { button, empty, heading, icon, problemAt } from '../widgets.js';
 import { folderView, moveToNewVersion, openFolder } from './folder.js';
 import { findList, showItems, toolbar } from './items.js';
-import { findLink, linkRow, useLink } from './links.js';
+import { linkRows, readPasted, useLinks } from './links.js';
 
 /** Average time between two lists that leaders are asked for. Each pause is random, so that they see no rhythm. */
 const ASK_AGAIN_AFTER = 20_000;
@@ -23,6 +23,11 @@ const words = texts.look;
 const list = findList('', 'date');
 
 let typed = '';
+/** The text that the node has last read for links, and those that it has found. */
+let read = { typed: '', pasted: null };
+let reading = null;
+/** The field's text after the paste that is under way. The field itself drops line breaks, which tell where a link was wrapped. */
+let withLineBreaks = null;
 /** The last answer to a search for everything, to one while typing, and to one that may go to leaders. */
 let everything = null;
 let narrowed = null;
@@ -75,7 +80,7 @@ function writeQuery() {
   const named = words.kindWords[fold(typed).trim()];
   const text = named ? `${typed} OR ${writeKindQuery(named)}` : typed.trim();
   const filter = !['all', 'folder'].includes(list.kind) && writeKindQuery(list.kind);
-  return findLink(typed) ? '' : filter && text ? `(${text}) ${filter}` : filter || text;
+  return read.pasted || read.typed !== typed ? '' : filter && text ? `(${text}) ${filter}` : filter || text;
 }
 
 /** Lets the node search, one search at a time. It also finds files inside folders. */
@@ -125,12 +130,29 @@ function listItems(query) {
   return shown.items;
 }
 
-const clear = () => ((typed = ''), redraw());
-listen('forget', () => ([typed, narrowed, asked] = ['', null, null]));
+const clear = () => (([typed, read] = ['', { typed: '', pasted: null }]), redraw());
+listen('forget', () => (clear(), ([narrowed, asked] = [null, null])));
 
-function submit(event) {
+function onpaste({ target: { value, selectionStart, selectionEnd }, clipboardData }) {
+  withLineBreaks = value.slice(0, selectionStart) + clipboardData.getData('text') + value.slice(selectionEnd);
+}
+
+/** Searches only once the node has found no link, so that no link or code is taken for words. */
+function oninput({ target: { value }, inputType }) {
+  typed = value;
+  reading = readPasted((inputType === 'insertFromPaste' && withLineBreaks) || value).then(pasted => {
+    if (typed !== value) return;
+    read = { typed, pasted };
+    redraw();
+    narrow();
+  });
+  redraw();
+}
+
+async function submit(event) {
   event.preventDefault();
-  if (findLink(typed)) useLink(typed, clear);
+  await reading;
+  if (read.pasted && read.typed === typed) useLinks(read.pasted, clear);
 }
 
 /** Only the button beside the question does this. Enter would send the words before the user has read it. */
@@ -145,14 +167,14 @@ function explainList(query) {
 }
 
 function results() {
-  if (findLink(typed)) return linkRow(typed, clear);
+  if (read.pasted) return linkRows(read.pasted, clear);
   if (!everything?.hits.length && !state.status.ready) return empty('friends', words.waiting, words.waitingNext);
   if (!everything) return listProblem ? empty('moon', words.noAnswer, words.noAnswerNext) : empty('search', words.loading, '');
   const query = writeQuery();
   const [count, items] = showItems(list, listItems(query), list.kind === 'photo');
   const mayAsk = everything.isCut && !everything.isAtHome && query && asked?.query !== query;
   const explainNone = () => {
-    if (query && narrowed?.query !== query) return empty('search', words.loading, '');
+    if (read.typed !== typed || (query && narrowed?.query !== query)) return empty('search', words.loading, '');
     if (query || everything.hits.length) return empty('search', words.noMatch, words.noMatchNext);
     return empty('folder', words.nothing, words.nothingNext, h('a.button', { href: '#share', class: 'main' }, words.shareFirst));
   };
@@ -169,12 +191,11 @@ function results() {
 export function lookView() {
   moveToNewVersion(everything?.hits ?? []);
   if (findPlace().folder) return folderView(findPlace());
-  const oninput = event => ((typed = event.target.value), redraw(), narrow());
   return [
     heading(texts.views.look, state.status.keepers > 0 ? words.leadWithKeepers : words.lead),
     h('form.search', { key: 'everything', role: 'search', onsubmit: submit },
       icon('search'),
-      h('input', { type: 'search', value: typed, oninput, placeholder: words.field, 'aria-label': words.field, autocomplete: 'off', spellcheck: 'false' })),
+      h('input', { type: 'search', value: typed, oninput, onpaste, placeholder: words.field, 'aria-label': words.field, autocomplete: 'off', spellcheck: 'false' })),
     results(),
   ];
 }

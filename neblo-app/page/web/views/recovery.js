@@ -48,6 +48,6 @@ export function addressSection() {
 export function circleNotice() {
   const { circle, next } = state.status;
   const hasMoved = circle?.has_moved && next?.step !== 'send_address';
-  const text = (circle?.overused_codes > 0 && texts.invite.overusedNotice) || (hasMoved && texts.address.moved) || (circle?.needs_recovery_text && texts.recovery.notice);
+  const text = (circle?.untold_codes > 0 && texts.invite.untold) || (circle?.overused_codes > 0 && texts.invite.overusedNotice) || (hasMoved && texts.address.moved) || (circle?.needs_recovery_text && texts.recovery.notice);
   return text && location.hash !== '#friends' && h('p.warning', { role: 'status' }, text, ' ', h('a', { href: '#friends' }, texts.views.friends));
 }

@@ -31,34 +31,40 @@ function findHost(link, at) {
   return hosts.has(link) && at?.replace('127.0.0.1', hosts.get(link));
 }
 
-function connectedRow({ link, at, problem }) {
-  const host = findHost(link, at);
+function connectedRow({ link, at, problem, is_connected: isConnected, has_ended: hasEnded }) {
+  const isUsable = at && !hasEnded;
+  const host = isUsable && findHost(link, at);
   // Safari asks the provider for names below `localhost`, and gets no answer.
   const isUnknown = host && host.includes('.localhost') && navigator.vendor.startsWith('Apple');
   const isWarned = localStorage.getItem(WARNED);
   const visit = (label, onclick) => h('a.button', { href: `http://${host}/`, target: '_blank', rel: 'noopener noreferrer', onclick }, label);
+  const describeConnection = () => {
+    if (hasEnded) return h('span.warn', {}, words.ended);
+    if (problem) return h('span.warn', {}, words.failed);
+    return !at ? words.connecting : isConnected ? words.connected : words.resting;
+  };
   const visiting = `visit ${link}`;
   const warn = to => () => ((warning = to), redraw());
   const accept = () => (localStorage.setItem(WARNED, 'yes'), setTimeout(warn(null)));
   return row({
     key: link,
     kind: 'service',
-    title: h('span.name', {}, at ? words.friendsAt(at) : words.friends),
-    details: facts(at ? words.connected : !problem && words.connecting),
+    title: h('span.name', {}, isUsable ? words.friendsAt(at) : words.friends),
+    details: facts(describeConnection()),
     actions: [
-      at && button(words.visitHidden, () => act(visiting, () => post('/v1/visit', link)), { place: visiting }),
+      isUsable && button(words.visitHidden, () => act(visiting, () => post('/v1/visit', link)), { place: visiting }),
       host && (isWarned && !isUnknown ? visit(words.visit) : button(words.visit, warn(link))),
-      problem && button(texts.downloads.retry, () => connect(link), { place: link }),
+      hasEnded && button(texts.downloads.retry, () => connect(link), { place: link }),
       button(words.disconnect, () => act(link, () => post('/v1/connections/remove', link)), { look: 'quiet' }),
     ],
-    below: [problemAt(visiting), showProblem(problem) ?? (warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
+    below: [problemAt(visiting), problemAt(link) ?? showProblem(problem), isUsable && warning === link && h('div.question', { role: 'group', 'aria-label': words.visit },
       h('p', {}, words.visitWarning),
       isUnknown && h('p', {}, words.inSafari(`http://${at}/`, `http://${host}/`)),
-      h('div.buttons', {}, !isUnknown && visit(words.visitAnyway, accept), button(words.visitNot, warn(null)))))],
+      h('div.buttons', {}, !isUnknown && visit(words.visitAnyway, accept), button(words.visitNot, warn(null))))],
   });
 }
 
-function exposedRow({ link, to, host, offered, reason, connections }) {
+function exposedRow({ link, to, host, offered, reason, connections, is_unused: isUnused }) {
   const place = `service ${link}`;
   const tools = linkTools(link, to);
   const work = () => act(place, () => post('/v1/unexpose', { link }));
@@ -67,9 +73,9 @@ function exposedRow({ link, to, host, offered, reason, connections }) {
     key: link,
     kind: 'service',
     title: h('span.name', {}, to),
-    details: facts(offered ? h('span.good', {}, words.offered) : texts.share.stages.announcing, words.connections(connections)),
+    details: facts(!offered ? texts.share.stages.announcing : isUnused ? h('span.warn', {}, words.unused) : h('span.good', {}, words.offered), words.connections(connections)),
     actions: [tools.buttons, stop.button],
-    below: [reason && h('p.note', {}, formatSentence(reason)), h('p.warning', {}, words.ownName), h('p.note', {}, words.host(host)), tools.panel, stop.panel, problemAt(place)],
+    below: [offered && isUnused ? h('p.note', {}, words.unusedNext) : reason && h('p.note', {}, formatSentence(reason)), h('p.warning', {}, words.ownName), h('p.note', {}, words.host(host)), tools.panel, stop.panel, problemAt(place)],
   });
 }
 

@@ -9,14 +9,14 @@ import { askFirst, button, confirmLoss, fieldForm, heading, problemAt, toggle } 
 import { choosePath } from './chooser.js';
 import { circlesSection, endNode } from './circles.js';
 
-const [GIGABYTE, MEGABIT] = [1e9, 125_000];
+const [MEGABYTE, GIGABYTE, MEGABIT] = [1e6, 1e9, 125_000];
 
 /** Most copies that the page names. */
 const MAX_LISTED = 500;
 
 const words = texts.settings;
 /** The node's answers. A node inside another program has no `program`. */
-const known = { program: null, preferences: null, keeper: null, cache: 0 };
+const known = { program: null, keeper: null, cache: 0 };
 /** The states of switches whose change the node has not confirmed yet. */
 const pending = new Map();
 
@@ -28,17 +28,15 @@ async function load() {
 listen('poll', () => location.hash === '#settings' && load());
 
 const save = (path, request) => post(path, request).finally(load);
-const prefer = change => save('/v1/preferences', change);
+const prefer = change => post('/v1/preferences', change).then(() => Object.assign(state.status.preferences ?? {}, change));
 const card = (title, ...children) => h('section.card', { key: title }, h('h2', {}, title), children);
 const note = text => h('p.note', {}, text);
 
-function readNumber(text) {
-  // Some people group thousands with a comma, and others with a full stop.
-  if (/^[1-9]\d{0,2}(,\d{3}|\.\d\d0)$/.test(text)) throw new Error(words.ambiguous(text));
-  const number = Number(text.replace(',', '.'));
-  if (!(number > 0 && number < 1e9)) throw new Error(words.noNumber);
-  return number;
-}
+/** Lets the node read a size or speed. Returns `null` for no limit. */
+const readAmount = text => post('/v1/typed/amount', text);
+
+/** Writes an amount so that the node reads it back. Three decimals could mean thousands. */
+const writeAmount = (number, unit) => `${Number(number.toFixed(2))} ${unit}`;
 
 function switchFor(place, label, about, isOn, work) {
   const change = to => (pending.set(place, to), act(place, () => work(to).finally(() => pending.delete(place))));
@@ -46,15 +44,15 @@ function switchFor(place, label, about, isOn, work) {
 }
 
 function computerCard() {
-  const { only_here: onlyHere = [], uploads } = state.use;
-  const question = [words.quitQuestion, ' ', onlyHere.length > 0 && words.onlyHere(onlyHere.length), ' ', uploads > 0 && `${texts.share.fetching}.`];
+  const { only_here: onlyHere = [], uploads, untold_codes: untold } = state.use;
+  const question = [words.quitQuestion, ' ', onlyHere.length > 0 && words.onlyHere(onlyHere.length), ' ', uploads > 0 && `${texts.share.fetching}.`, ' ', untold > 0 && h('strong', {}, texts.invite.untold)];
   const quit = askFirst('quit', { label: words.quit, question, work: () => act('quit', () => endNode('quit', '/v1/stop')), keep: words.keepRunning, hasText: true });
   const meet = async to => (await prefer({ meet_through_ipfs: to }), known.program && endNode('restarting', '/v1/restart'));
   const trust = async to => (await post('/v1/allow-weak', to), Object.assign(state.status, { allows_weak: to, trusted_computers: 0, saved_consents: 0 }));
   const hasConsent = state.status.allows_weak === true || state.status.trusted_computers > 0 || state.status.saved_consents > 0;
   return card(words.computer,
     known.program && switchFor('autostart', words.autostart, words.autostartNote, known.program.starts_with_computer, to => save('/v1/autostart', to)),
-    state.status.circle && switchFor('ipfs', words.meet, words.meetNote, known.preferences.meet_through_ipfs, meet),
+    state.status.circle && switchFor('ipfs', words.meet, words.meetNote, state.status.preferences?.meet_through_ipfs, meet),
     switchFor('trust', words.trust, words.trustNote, hasConsent, trust),
     h('div.buttons', {}, quit.button), quit.panel, problemAt('quit'));
 }
@@ -67,9 +65,10 @@ function describeCopy({ state, last_day: lastDay, is_adopted: isAdopted, has_ret
 }
 
 function keeperCard() {
-  const { size, used, dir, copies, trouble, no_room: noRoom, is_exposed: isExposed, left_behind: leftBehind } = known.keeper;
+  const { size, used, dir, copies, trouble, no_room: noRoom, is_exposed: isExposed, left_behind: leftBehind, smaller_disk: smallerDisk } = known.keeper;
   const submit = async text => {
-    const keep = { size: Math.round(readNumber(text) * GIGABYTE) };
+    const keep = { size: await readAmount(text) };
+    if (!keep.size) throw new Error(words.needsSize);
     await confirmLoss({ keep });
     await save('/v1/keeper', keep);
   };
@@ -85,32 +84,34 @@ function keeperCard() {
     const chosen = await choosePath(words.saveWhere);
     if (chosen) act('keeper', () => save('/v1/keeper/save', { target, dir: chosen.path }));
   };
-  const line = (key, name, ...more) => h('li', { key }, h('bdi.stem', {}, name), more);
+  const line = (key, name, about, ...more) => h('li', { key }, h('div.words', {}, h('bdi.stem', {}, name), about && note(about)), more);
   const isEnding = copy => copy.ends_soon || copy.state === 'ended';
   const showCopy = (copy, nth) => {
     const { name, link } = copy;
     const refusal = askFirst(`refuse ${nth} ${link}`, { label: words.refuse, about: name, question: words.refuseQuestion, orders: { refuse: [link] }, work: refuse(link, true), hasText: true });
-    return line(`${nth} ${link}`, name, h('span.note', {}, describeCopy(copy)),
+    return line(`${nth} ${link}`, name, describeCopy(copy),
       isEnding(copy) && button(words.adopt, adopt(link), { look: 'quiet', about: name }),
       copy.has_retained_files && button(words.saveFiles, saveFiles(link), { look: 'quiet', about: name }),
       refusal.button, refusal.panel);
   };
   const [ending, others] = [copies.filter(isEnding), copies.filter(copy => !isEnding(copy))];
   const damaged = copies.filter(copy => copy.state === 'damaged').length;
+  const initial = size ? (size < GIGABYTE ? writeAmount(size / MEGABYTE, 'MB') : writeAmount(size / GIGABYTE, 'GB')) : '';
   const warn = text => text && h('p.warning', {}, text);
   return card(words.keep,
     note([words.keepNote, ' ', !state.status.circle && words.keepStrangers]),
-    fieldForm('keep', { field: words.gigabytes, label: size ? words.change : words.keepThem, initial: size ? String(size / GIGABYTE) : '', inputmode: 'decimal', submit }),
+    fieldForm('keep', { field: words.size, label: size ? words.change : words.keepThem, initial, submit }),
     size && [
       h('progress', { max: size, value: used, 'aria-label': words.keep }),
       note([words.used(formatSize(used), formatSize(size), dir), ' ', noRoom > 0 && words.noRoom(noRoom)]),
+      warn(smallerDisk && words.smallerDisk(formatSize(smallerDisk))),
       warn(trouble && (words.troubles[trouble.kind] ?? formatSentence(trouble.reason))),
       warn(copies.some(copy => copy.has_retained_files) && words.someRetained),
       warn(damaged > 0 && words.damaged(damaged)), warn(ending.length > 0 && words.ending(ending.length)), warn(isExposed && words.exposed),
       h('details.details', {}, h('summary', {}, words.kept(copies.length)),
         h('ul.plain.copies', {},
           [...ending, ...others].slice(0, MAX_LISTED).map(showCopy),
-          known.keeper.refused.map(name => line(name, name, button(words.accept, refuse(name, false), { look: 'quiet', about: name }))))),
+          known.keeper.refused.map(name => line(name, name, null, button(words.accept, refuse(name, false), { look: 'quiet', about: name }))))),
       h('div.buttons', {}, button(words.otherDisk, move), stop.button), stop.panel,
     ],
     leftBehind.map(({ dir, moves }) => warn(words.leftBehind(dir, moves))),
@@ -118,7 +119,7 @@ function keeperCard() {
 }
 
 function downloadsCard() {
-  const folder = known.preferences.download_folder;
+  const folder = state.status.preferences?.download_folder;
   const use = path => act('folder', () => prefer({ download_folder: path }));
   const choose = async () => {
     const chosen = await choosePath(words.downloadsWhere);
@@ -135,10 +136,10 @@ function downloadsCard() {
 
 function speedCard() {
   const limit = name => {
-    const rate = known.preferences[name];
-    const submit = text => prefer({ [name]: text ? Math.round(readNumber(text) * MEGABIT) : null });
-    const initial = rate ? String(Number((rate / MEGABIT).toPrecision(4))) : '';
-    return [note(words.rates[name]), fieldForm(name, { field: words.fields[name], label: words.save, initial, inputmode: 'decimal', isOptional: true, submit })];
+    const rate = state.status.preferences?.[name];
+    const submit = async text => prefer({ [name]: text.trim() ? await readAmount(text) : null });
+    const initial = rate ? writeAmount(rate / MEGABIT, 'Mbit/s') : '';
+    return [note(words.rates[name]), fieldForm(name, { field: words.fields[name], label: words.save, initial, isOptional: true, submit })];
   };
   return card(words.speed, limit('upload_rate'), limit('download_rate'), note(words.speedNote));
 }
@@ -146,7 +147,7 @@ function speedCard() {
 export function settingsView() {
   return [
     heading(texts.views.settings),
-    known.preferences && known.keeper && h('div.cards', {}, computerCard(), keeperCard(), downloadsCard(), speedCard()),
+    h('div.cards', {}, computerCard(), known.keeper && keeperCard(), downloadsCard(), speedCard()),
     known.program && circlesSection(known.program),
   ];
 }

@@ -5,10 +5,11 @@ import { h } from '../dom.js';
 import { findKind, findViewer, formatSize } from '../format.js';
 import { locateFile, locateShown, locateThumbnail } from '../media.js';
 import { findPlace, goTo, replacePlace } from '../places.js';
-import { redraw } from '../state.js';
+import { redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { button, dialog, fileName, iconButton } from '../widgets.js';
 import { describeItem } from './downloads.js';
+import { trustButton } from './headline.js';
 
 /** Pixels that a finger must move sideways. */
 const SWIPE = 60;
@@ -66,6 +67,9 @@ function content(photo, next, step) {
     const why = findKind(item.name) === 'video' ? words.unknownFilm : how ? words.unknown : words.onlySaved;
     const hear = () => ((file.isSoundOnly = true), reach('loading')());
     return h('div.message', { role: 'alert' }, h('p', {}, why), h('div.buttons', {}, describeItem(photo).actions, file.hasSound && button(words.onlySound, hear, { look: 'quiet' })));
+  }
+  if (file.stage === 'failed' && state.status.missing_consent) {
+    return h('div.message', { role: 'alert' }, h('p', {}, words.tooFew, ' ', texts.headline.fewNext), trustButton(() => (current = {})));
   }
   if (file.stage === 'failed') return h('div.message', { role: 'alert' }, h('p', {}, words.failed), button(texts.downloads.retry, () => ((current = {}), redraw())));
   const common = { key: item.target, src, onerror: async () => reach(await explainFailure(src))() };

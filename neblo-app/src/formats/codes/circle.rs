@@ -14,7 +14,30 @@ pub(crate) enum Pasted {
     Recovery(RecoveryText),
 }
 
+/// The kind of text for which a field of the page asks.
+#[derive(Clone, Copy, Debug, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Expected {
+    Invitation,
+    Addresses,
+    Recovery,
+}
+
 impl Pasted {
+    /// Parses any such text. If it is none of them, the error is about the `expected` one.
+    pub(crate) fn parse_expecting(text: &str, expected: Expected) -> Result<Self, Problem> {
+        let is_named = matches!(Scheme::find(text), Some(Scheme::Invitation | Scheme::Address | Scheme::Recovery));
+        match expected {
+            Expected::Recovery if !is_named => parse_recovery(text).map(Self::Recovery),
+            Expected::Addresses if !is_named => {
+                let prefix = Scheme::Address.prefix();
+                Err(Problem::usage(format!("this is not a message with a new address: those contain {prefix}"))
+                    .hint("copy the whole message again, as your friend sent it"))
+            }
+            _ => Self::parse(text),
+        }
+    }
+
     pub(crate) fn parse(text: &str) -> Result<Self, Problem> {
         match Scheme::find(text) {
             Some(Scheme::Address) => parse_addresses(text).map(Self::Addresses),
@@ -34,6 +57,11 @@ impl Pasted {
             Self::Addresses(_) => false,
             Self::Recovery(text) => text.meets(),
         }
+    }
+
+    /// Returns whether it leads to an open network, which anybody can join.
+    pub(crate) fn is_open(&self) -> bool {
+        matches!(self, Self::Invitation(code) if code.network.secret.is_none())
     }
 
     /// Returns the name of its network.

@@ -23,9 +23,14 @@ pub(crate) struct FollowLink {
 }
 
 impl FollowLink {
+    /// Returns whether a text holds such a link, possibly a damaged one.
+    pub(crate) fn is_meant(text: &str) -> bool {
+        Scheme::find(text) == Some(Scheme::Follow)
+    }
+
     /// Parses the link in a pasted text. `None` if the text holds no such link, not even a damaged one.
     pub(crate) fn find(text: &str) -> Result<Option<Self>, Problem> {
-        (Scheme::find(text) == Some(Scheme::Follow)).then(|| text.parse()).transpose()
+        Self::is_meant(text).then(|| text.parse()).transpose()
     }
 
     fn decode(fields: &[u8]) -> Result<Self, CodeError> {

@@ -8,6 +8,7 @@
 //!
 //! Users get a form that needs no quotes, see [`Link::short`]. Links stay on the user's side: nodes exchange only roots.
 
+mod message;
 mod pasted;
 mod short;
 mod wanted;
@@ -16,16 +17,18 @@ use std::{fmt, str::FromStr};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+pub(crate) use message::{find_links, guess_wrapped_path};
 pub(crate) use pasted::has_root;
 pub(crate) use pasted::read;
 pub(crate) use short::ShortLink;
 pub(crate) use wanted::{Inside, Wanted};
 
-use super::Scheme;
+use super::{Scheme, name_command};
 use crate::formats::{
     names::{NameError, check_name},
     root::{MAX_CONTENT_LEN, Root},
 };
+use crate::problem::{NextStep, NodeProblem};
 
 /// Longest text accepted as a link.
 pub(crate) const MAX_LINK: usize = 2048;
@@ -78,7 +81,7 @@ pub(crate) enum LinkError {
         why: String,
     },
     /// Its check digits do not match the parts after the root.
-    #[error("the link is damaged or cut off; copy the whole link")]
+    #[error("the link is damaged or cut off")]
     Damaged,
     /// A required parameter is missing.
     #[error("the link lacks `{0}=`; copy the whole link, in quotes if you are in a shell")]
@@ -96,28 +99,29 @@ pub(crate) enum LinkError {
         /// The problem with it.
         why: String,
     },
-    /// The link belongs to another network.
-    #[error(
-        "the link belongs to network {link:?}, this node is in {here:?}; use a node started with `--network {link}`"
-    )]
-    ForeignNetwork {
-        /// Network of the link.
-        link: String,
-        /// Network of this node.
-        here: String,
-    },
     /// It is an invitation code.
-    #[error("this is an invitation to a network, not a link; use it with `neblo join`")]
+    #[error("this is an invitation to a network, not a link")]
     Invitation,
     /// It is a link to a service.
-    #[error("this is a link to a service, not to a file; use it with `neblo connect`")]
+    #[error("this is a link to a service, not to a file")]
     Service,
     /// The text has links to different content.
     #[error("there are several links in one text; enter them one by one")]
     Several,
     /// A command-line argument that is neither a link nor a root.
-    #[error("{0:?} is neither a `neblo:` link nor a root of 64 hex digits; find one with `neblo search`")]
+    #[error("{0:?} is neither a `neblo:` link nor a root of 64 hex digits")]
     NotATarget(String),
+}
+
+impl From<LinkError> for NodeProblem {
+    fn from(error: LinkError) -> Self {
+        let next = match error {
+            LinkError::Invitation => NextStep::RunCommand { text: name_command(Scheme::Invitation).to_owned() },
+            LinkError::Service => NextStep::RunCommand { text: name_command(Scheme::Connect).to_owned() },
+            _ => NextStep::CopyWholeLink,
+        };
+        Self::usage(error.to_string()).next(next)
+    }
 }
 
 impl Link {

@@ -14,6 +14,7 @@
 use std::iter::Peekable;
 
 use super::{Comparison, MAX_TERMS, MAX_TEXT, Query, QueryError};
+use crate::formats::codes::{Scheme, name_command};
 use crate::formats::{
     codes::link::{self, LinkError, parse_root},
     pasted,
@@ -38,8 +39,8 @@ pub(crate) enum ParseError {
         what: String,
     },
     /// The text has an invitation or a link to a service. Both are secret.
-    #[error(transparent)]
-    Secret(LinkError),
+    #[error("{0}; {command}", command = name_command(*.1))]
+    Secret(LinkError, Scheme),
     /// The whole query exceeds a limit.
     #[error(transparent)]
     Query(#[from] QueryError),
@@ -58,7 +59,8 @@ pub(crate) fn parse(text: &str) -> Result<Query, ParseError> {
     }
     match link::read(text) {
         // All leaders would read it, but it is only for those who got it.
-        Err(error @ (LinkError::Invitation | LinkError::Service)) => return Err(ParseError::Secret(error)),
+        Err(error @ LinkError::Invitation) => return Err(ParseError::Secret(error, Scheme::Invitation)),
+        Err(error @ LinkError::Service) => return Err(ParseError::Secret(error, Scheme::Connect)),
         // The text is a link or root, so the query looks for other publishers of that content.
         Ok(target) if text.split_whitespace().count() == 1 => return Ok(Query::Root(*target.root())),
         _ => {}
@@ -543,8 +545,8 @@ mod tests {
             assert!(error.contains(part), "{text}: {error}");
         };
         says("  ", "empty");
-        says("neblo-join:aeah4", "`neblo join`");
-        says("my web site neblo-connect:aeah4", "`neblo connect`");
+        says("neblo-join:aeah4", "`neblo join CODE`");
+        says("my web site neblo-connect:aeah4", "`neblo connect LINK");
         says("a OR", "character 5");
         says("OR a", "character 1");
         says("(a OR b", "character 1 of the query: this `(` has no `)`");

@@ -1,13 +1,18 @@
 //! Lists the user's own folders, so that the page can name one. A browser does not tell it where a file is.
 
-use std::path::{Path, PathBuf};
+use std::io::{self, ErrorKind};
+use std::path::{Component, Path, PathBuf};
 
 use axum::{Json, extract::State};
 use neblo_platform::desktop::find_home;
 use serde::Serialize;
 
 use super::responses::Answer;
-use crate::{formats::names::is_hidden, node::Service, problem::NodeProblem};
+use crate::{
+    formats::{names::is_hidden, paths::read_typed_path},
+    node::Service,
+    problem::NodeProblem,
+};
 
 /// Most folders, and most files, in one answer.
 const MAX_ENTRIES: usize = 1_000;
@@ -17,6 +22,8 @@ const MAX_ENTRIES: usize = 1_000;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct LocalFolder {
     path: String,
+    /// Null for the top of a drive.
+    name: Option<String>,
     parent: Option<String>,
     /// Name and path of each folder in it.
     folders: Vec<(String, String)>,
@@ -24,22 +31,48 @@ pub(super) struct LocalFolder {
     files: Vec<(String, String)>,
     /// Whether it has more of either.
     is_cut: bool,
+    /// Name and path of the file that the user has typed.
+    file: Option<(String, String)>,
 }
 
 /// Without a path, it lists the user's home.
 pub(super) async fn list_local_folder(
     State(service): State<Service>,
-    Json(path): Json<Option<PathBuf>>,
+    Json(typed): Json<Option<String>>,
 ) -> Answer<LocalFolder> {
-    let path = path.or_else(find_home).filter(|path| path.is_absolute());
-    let path = path.ok_or_else(|| NodeProblem::usage("the node needs an absolute path"))?;
+    let path = read_typed_path(typed.as_deref().unwrap_or("~"), find_home().as_deref())?;
     let at = path.clone();
-    Ok(Json(service.node.run_at(&at, move || read_folder(&path)).await?))
+    Ok(Json(service.node.run_at(&at, move || read_path(path)).await?))
+}
+
+fn read_path(mut path: PathBuf) -> Result<LocalFolder, NodeProblem> {
+    if path.components().any(|part| part == Component::ParentDir) {
+        path = path.canonicalize().map_err(|error| explain_unreadable(&path, &error))?;
+    }
+    match path.parent() {
+        Some(parent) if path.is_file() => {
+            let file = name_path(&path).map(|name| (name, path.display().to_string()));
+            Ok(LocalFolder { file, ..read_folder(parent)? })
+        }
+        _ => read_folder(&path),
+    }
+}
+
+fn name_path(path: &Path) -> Option<String> {
+    path.file_name().map(|name| name.display().to_string())
+}
+
+fn explain_unreadable(path: &Path, error: &io::Error) -> NodeProblem {
+    match error.kind() {
+        ErrorKind::NotFound | ErrorKind::NotADirectory => {
+            NodeProblem::usage(format!("there is nothing at {}", path.display())).advise("check the path")
+        }
+        _ => NodeProblem::usage(format!("cannot open {}: {error}", path.display())),
+    }
 }
 
 fn read_folder(path: &Path) -> Result<LocalFolder, NodeProblem> {
-    let entries =
-        path.read_dir().map_err(|error| NodeProblem::usage(format!("cannot open {}: {error}", path.display())))?;
+    let entries = path.read_dir().map_err(|error| explain_unreadable(path, &error))?;
     let (mut folders, mut files, mut is_cut) = (Vec::new(), Vec::new(), false);
     for entry in entries.flatten() {
         let (name, inner) = (entry.file_name(), entry.path());
@@ -52,5 +85,13 @@ fn read_folder(path: &Path) -> Result<LocalFolder, NodeProblem> {
         }
     }
     let parent = path.parent().map(|parent| parent.display().to_string());
-    Ok(LocalFolder { path: path.display().to_string(), parent, folders, files, is_cut })
+    Ok(LocalFolder {
+        path: path.display().to_string(),
+        name: name_path(path),
+        parent,
+        folders,
+        files,
+        is_cut,
+        file: None,
+    })
 }

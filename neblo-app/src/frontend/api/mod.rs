@@ -24,6 +24,7 @@ mod responses;
 mod routes;
 pub(crate) mod server;
 mod token_port;
+mod typed;
 mod viewing;
 
 use std::path::{Path, PathBuf};

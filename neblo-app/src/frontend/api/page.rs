@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 use super::{
     DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, PublishRequest, TransferId, WishRequest,
     requests::{OptionalJson, read_query},
-    responses::{Answer, Events, stream_events},
+    responses::{Answer, Events, stream_worded_events},
 };
 use crate::{
     frontend::desktop,
     node::Service,
-    problem::{NodeProblem, Problem},
+    problem::{NodeProblem, Problem, remove_terminal_advice},
 };
 
 /// Most bytes of the small files in one request.
@@ -125,7 +125,7 @@ pub(super) async fn add_to_draft(
 }
 
 pub(super) async fn preview_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Answer<Preview> {
-    Ok(Json(service.publications.preview_draft(draft).await?))
+    Ok(word_preview(service.publications.preview_draft(draft).await?))
 }
 
 pub(super) async fn add_all_to_draft(
@@ -148,7 +148,19 @@ pub(super) async fn add_all_to_draft(
 }
 
 pub(super) async fn preview_path(State(service): State<Service>, Json(path): Json<PathBuf>) -> Answer<Preview> {
-    Ok(Json(service.publications.preview_path(path).await?))
+    Ok(word_preview(service.publications.preview_path(path).await?))
+}
+
+fn word_preview(mut preview: Preview) -> Json<Preview> {
+    preview.warnings.iter_mut().for_each(remove_terminal_advice);
+    Json(preview)
+}
+
+/// Leaves the options of commands out of a warning.
+pub(super) fn word_event(event: &mut PublishEvent) {
+    if let PublishEvent::Warning { message } = event {
+        remove_terminal_advice(message);
+    }
 }
 
 pub(super) async fn publish_draft(
@@ -156,7 +168,9 @@ pub(super) async fn publish_draft(
     Path(draft): Path<u32>,
     options: OptionalJson<PublishRequest>,
 ) -> Events<PublishEvent> {
-    stream_events(|events| async move { service.publications.publish_draft(draft, options.0, events).await })
+    stream_worded_events(word_event, |events| async move {
+        service.publications.publish_draft(draft, options.0, events).await
+    })
 }
 
 pub(super) async fn discard_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Json<()> {

@@ -80,6 +80,15 @@ where
     E: Serialize + Send + 'static,
     W: Future<Output = Result<(), NodeProblem>> + Send + 'static,
 {
+    stream_worded_events(|_| {}, work)
+}
+
+/// Does the same, and lets `word` change each event for its reader.
+pub(super) fn stream_worded_events<E, W>(word: fn(&mut E), work: impl FnOnce(mpsc::Sender<E>) -> W) -> Events<E>
+where
+    E: Serialize + Send + 'static,
+    W: Future<Output = Result<(), NodeProblem>> + Send + 'static,
+{
     let (sender, mut receiver) = mpsc::channel(MAX_EVENTS);
     let (mut work, mut failure) = (Some(tasks::spawn(work(sender))), None);
     let lines = stream::poll_fn(move |context| {
@@ -91,7 +100,10 @@ where
             }
         }
         match ready!(receiver.poll_recv(context)) {
-            Some(event) => Poll::Ready(Some(write_line(&event))),
+            Some(mut event) => {
+                word(&mut event);
+                Poll::Ready(Some(write_line(&event)))
+            }
             None if work.is_some() => Poll::Pending,
             None => Poll::Ready(failure.take().map(|problem| write_line(&ErrorEvent::Error(problem.into())))),
         }

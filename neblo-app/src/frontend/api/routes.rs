@@ -15,12 +15,12 @@ use super::{
     KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer, ListedWish, NodeNeed,
     Paths, Peer, Preferences, PublishEvent, PublishRequest, RefuseRequest, SearchRequest, Transfer, TransferId,
     UnexposeRequest, UnpublishRequest, chooser, page, programs, requests,
-    responses::{Answer, ErrorResponse, Events, stream_events},
-    viewing,
+    responses::{Answer, ErrorResponse, Events, stream_events, stream_worded_events},
+    typed, viewing,
 };
 use crate::{
     node::Service,
-    problem::{Code, Problem, ProgramProblem},
+    problem::{Code, Problem, ProgramProblem, remove_terminal_advice},
     tasks,
 };
 
@@ -32,6 +32,9 @@ pub(super) const REQUEST_HEADER: &str = "neblo-request";
 const MAX_REQUEST: usize = 256 * 1024;
 /// The same at the port for tokens. The longest post takes 11 KiB.
 const MAX_TOKEN_REQUEST: usize = 32 * 1024;
+
+/// The user behind a browser. Only requests of the page have it.
+type Browser = Option<Extension<Owner>>;
 
 /// Defines a function that adds these routes to a router, and one that describes them.
 macro_rules! routes {
@@ -125,7 +128,9 @@ routes! {
     post "/v1/drafts/{draft}/publish" page::publish_draft: "Publishes a draft",
     post "/v1/drafts/{draft}/discard" page::discard_draft: "Deletes a draft",
 
-    post "/v1/local/folder" chooser::list_local_folder: "Lists a folder on the node's computer",
+    post "/v1/typed/links" typed::find_pasted: "Finds the links and codes in a pasted text",
+    post "/v1/typed/amount" typed::parse_amount: "Reads a size or speed, such as 200GB or 20Mbit/s, as bytes. Null means no limit",
+    post "/v1/local/folder" chooser::list_local_folder: "Lists the folder at a typed path on the node's computer, or the one around a file",
     post "/v1/local/preview" page::preview_path: "Says what publishing a path would share",
     post "/v1/search" search: "Searches all that is shared",
     post "/v1/search/hit" hit: "Returns the link of a numbered hit",
@@ -243,8 +248,12 @@ async fn paths(State(service): State<Service>) -> Answer<Paths> {
     Ok(Json(service.report_paths().await?))
 }
 
-async fn publications(State(service): State<Service>) -> Answer<Vec<ListedPublication>> {
-    Ok(Json(service.publications.list_publications().await?))
+async fn publications(State(service): State<Service>, browser: Browser) -> Answer<Vec<ListedPublication>> {
+    let mut all = service.publications.list_publications().await?;
+    if browser.is_some() {
+        all.iter_mut().filter_map(|it| it.note.as_mut()).for_each(remove_terminal_advice);
+    }
+    Ok(Json(all))
 }
 
 async fn check_publications(State(service): State<Service>) -> Json<()> {
@@ -252,8 +261,13 @@ async fn check_publications(State(service): State<Service>) -> Json<()> {
     Json(())
 }
 
-async fn publish(State(service): State<Service>, Json(request): Json<PublishRequest>) -> Events<PublishEvent> {
-    stream_events(|events| async move {
+async fn publish(
+    State(service): State<Service>,
+    browser: Browser,
+    Json(request): Json<PublishRequest>,
+) -> Events<PublishEvent> {
+    let word = if browser.is_some() { page::word_event } else { |_: &mut _| {} };
+    stream_worded_events(word, |events| async move {
         service.accept_command_consent(request.allow_weak).await?;
         service.publications.publish(request, events).await
     })
@@ -317,7 +331,7 @@ async fn refuse_to_keep(State(service): State<Service>, Json(request): Json<Refu
 }
 
 async fn exposed(State(service): State<Service>) -> Json<Vec<ListedExposure>> {
-    Json(service.tunnels.list_exposures())
+    Json(service.tunnels.probe_exposures())
 }
 
 async fn expose(State(service): State<Service>, Json(request): Json<ExposeRequest>) -> Answer<ListedExposure> {
@@ -413,7 +427,7 @@ async fn connections(State(service): State<Service>) -> Json<Vec<KeptConnection>
 /// The page passes on which user runs the browser. If the node runs in a container, that is not the node's own user.
 async fn keep_connected(
     State(service): State<Service>,
-    browser: Option<axum::Extension<Owner>>,
+    browser: Browser,
     Json(mut request): Json<ConnectRequest>,
 ) -> Answer<()> {
     if let Some(axum::Extension(Owner::User(user))) = browser {

@@ -65,10 +65,8 @@ impl Env {
             return Ok(());
         }
         let status: api::Status = client.get("/v1/status").await?;
-        let is_alone = status.subgroup.as_ref().is_none_or(|subgroup| subgroup.members < 2)
-            && status.computers.as_ref().is_none_or(|computers| computers.here < 2);
-        let people = status.count_people().filter(|people| *people < 4 && !is_alone && status.allows_weak.is_none());
-        let Some(people) = people else { return Ok(()) };
+        let missing = status.missing_consent.filter(|_| status.allows_weak.is_none());
+        let Some(api::MissingConsent { people, .. }) = missing else { return Ok(()) };
         // A computer that comes or goes is on the ring for a moment, but not in the subgroup.
         let has_shared_codes = status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > people);
         let computers = match &status.computers {

@@ -96,7 +96,7 @@ async fn wait_for_start(supervisor: &mut Child, data_dir: &Path, begins: u64, pi
         }
         if let Ok(Some(status)) = supervisor.try_wait() {
             let code = status.code().and_then(Code::from_exit).unwrap_or(Code::Failed);
-            return Err(Problem::new(code, read_error(data_dir, begins)));
+            return Err(Problem::parse(code, &read_error(data_dir, begins)));
         }
         if Instant::now() > deadline {
             return Err(Problem::new(Code::Unreachable, "the node has not opened its sockets yet")

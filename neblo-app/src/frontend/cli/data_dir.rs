@@ -21,6 +21,8 @@ use crate::{
 
 /// The file that names the networks of a directory, one per line. Early versions could use a directory for several.
 const OWNERS_FILE: &str = "network";
+/// Most letters of a network's name in that of a new directory. The path of its socket has only 103 bytes.
+const MAX_SIBLING_NAME: usize = 31;
 /// Time for a node to start or to end. A slow disk with a large database may need most of it.
 pub(super) const STARTS_WITHIN: Duration = Duration::from_secs(60);
 
@@ -206,10 +208,17 @@ pub(super) fn check_settings(dir: &Path, settings: &Config) -> Result<(), Proble
 
 /// The directory of another network.
 fn name_sibling(dir: &Path, network: &str) -> PathBuf {
-    let mut name = dir.file_name().unwrap_or_default().to_owned();
-    name.push("-");
-    name.push(network);
-    dir.with_file_name(name)
+    let append = |ending: &str| {
+        let mut name = dir.file_name().unwrap_or_default().to_owned();
+        name.push("-");
+        name.push(ending);
+        dir.with_file_name(name)
+    };
+    let whole = append(network);
+    if network.len() <= MAX_SIBLING_NAME || whole.is_dir() {
+        return whole;
+    }
+    append(&format!("{network:.20}-{:.10}", blake3::hash(network.as_bytes()).to_hex()))
 }
 
 /// The default directory and those next to it.
@@ -307,6 +316,19 @@ mod tests {
         }
         assert_eq!(data_dirs.choose_for_node(Some("neblo")).unwrap(), parent.path().join("neblo-neblo"));
         assert!(claim(&dir, "neblo").unwrap_err().message.contains("chess, go"));
+    }
+
+    #[test]
+    fn a_long_name_gets_a_short_folder_unless_it_has_one() {
+        let parent = tempfile::tempdir().unwrap();
+        let (dir, name) = (parent.path().join("neblo"), "a-".repeat(31));
+        let short = name_sibling(&dir, &name);
+        assert_eq!(short.file_name().unwrap().len(), "neblo-".len() + MAX_SIBLING_NAME);
+        claim(&short, &name).unwrap();
+        assert!(is_sibling(&dir, &short) && name_sibling(&dir, &format!("{name}b")) != short);
+        let whole = parent.path().join(format!("neblo-{name}b"));
+        std::fs::create_dir(&whole).unwrap();
+        assert_eq!(name_sibling(&dir, &format!("{name}b")), whole);
     }
 
     #[test]

@@ -68,7 +68,7 @@ impl Expose {
             env.out.say(format_args!("  visitors send this host name, which some sites must be told: {host}"));
             env.out.say("for any other service, your friend runs: neblo connect LINK 9090");
         }
-        if to.is_unused() {
+        if listed.is_unused {
             env.out.say(format_args!("note: nothing is listening at {to} yet"));
         }
         Ok(())

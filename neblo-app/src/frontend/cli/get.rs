@@ -1,7 +1,6 @@
 //! `neblo get`.
 
 mod following;
-mod pasted_links;
 mod printer;
 mod user_folder;
 mod writer;
@@ -15,7 +14,6 @@ use neblo_platform::{paths::ends_in_separator, shell::END_OF_INPUT, signals::Sig
 use tokio::time::{Instant, timeout};
 
 use self::{
-    pasted_links::{find_links, guess_wrapped_path},
     printer::Printer,
     user_folder::{Destination, is_there},
     writer::Writer,
@@ -28,8 +26,8 @@ use super::{
 };
 use crate::{
     formats::codes::{
-        Scheme,
-        link::{Target, Wanted},
+        follow::FollowLink,
+        link::{Target, Wanted, find_links, guess_wrapped_path},
     },
     frontend::{
         api::{Client, GetEvent, GetRequest, TransferState, cut_off},
@@ -149,7 +147,7 @@ impl Get {
         let last = match self.targets.split_last() {
             Some((last, [first, ..]))
                 if !last.contains("neblo:")
-                    && !is_follow_link(last)
+                    && !FollowLink::is_meant(last)
                     && parse_target(last).is_err()
                     && !is_number(first, last) =>
             {
@@ -328,10 +326,6 @@ impl Get {
 /// Whether a person reads the output. The node then goes on without the command.
 fn is_read_by_person(out: Output) -> bool {
     out.interactive() && stdout().is_terminal() && !out.json()
-}
-
-fn is_follow_link(text: &str) -> bool {
-    Scheme::find(text) == Some(Scheme::Follow)
 }
 
 /// The absolute path to send to the node. A slash at its end marks a folder, which the node may not see.

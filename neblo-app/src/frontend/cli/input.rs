@@ -1,11 +1,9 @@
 //! Reads what users give to commands: paths, links and standard input.
 
 use std::io::{self, BufRead, IsTerminal, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
-use neblo_platform::paths::decode_file_address;
-use percent_encoding::percent_decode_str;
 
 use crate::{
     formats::{
@@ -13,7 +11,7 @@ use crate::{
         units::human,
     },
     frontend::output::Output,
-    problem::{Code, Problem},
+    problem::{Code, NodeProblem, Problem},
     tasks,
 };
 
@@ -30,14 +28,6 @@ pub(super) fn explain_unreadable(path: &Path, error: &io::Error) -> Problem {
         }
         _ => Problem::failed(format!("cannot read {at}: {error}")).hint("check that you may read it"),
     }
-}
-
-/// Extracts the path from a `file://` address, which browsers and file managers copy. Leaves other paths alone.
-pub(super) fn extract_path(path: PathBuf) -> PathBuf {
-    let text = path.to_str().and_then(|text| text.strip_prefix("file://"));
-    // The name of the machine may come before the path.
-    let Some((machine, address)) = text.and_then(|text| text.split_at_checked(text.find('/')?)) else { return path };
-    decode_file_address(machine, &percent_decode_str(address).collect::<Vec<_>>())
 }
 
 /// Reads up to `count` lines from standard input, skipping empty ones. Unlike arguments, other users cannot see them.
@@ -90,12 +80,7 @@ pub(super) fn parse_target(text: &str) -> Result<Target, Problem> {
 
 /// Explains why a text is no link.
 pub(super) fn explain_target(error: LinkError) -> Problem {
-    let problem = Problem::usage(error.to_string());
-    match error {
-        // These errors name the right command.
-        LinkError::Invitation | LinkError::Service => problem,
-        _ => problem.hint("copy the whole link, as `neblo publish` or `neblo search` printed it"),
-    }
+    NodeProblem::from(error).into()
 }
 
 #[cfg(test)]
@@ -118,18 +103,6 @@ mod tests {
             [u16::to_le_bytes, u16::to_be_bytes].map(|order| Vec::from_iter(text.encode_utf16().flat_map(order)));
         for bytes in [text.as_bytes(), &little, &big, b"Gr\xfc\xdfe\r\n5 \x80"] {
             assert_eq!(read_lines(bytes, 9).unwrap(), ["Grüße", "5 €"]);
-        }
-    }
-
-    #[test]
-    fn an_address_of_a_file_is_a_path() {
-        for (address, path) in [
-            ("file:///home/me/My%20film.mp4", "/home/me/My film.mp4"),
-            ("file://localhost/tmp/a", "/tmp/a"),
-            ("/tmp/100%20", "/tmp/100%20"),
-            ("file:", "file:"),
-        ] {
-            assert_eq!(extract_path(address.into()), Path::new(path), "{address}");
         }
     }
 }

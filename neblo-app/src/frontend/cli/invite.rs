@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use clap::Args;
 use qrcode::{EcLevel, QrCode, render::unicode::Dense1x2};
 
-use super::{Env, remove::note_if_alone};
+use super::{Env, remove::note_untold};
 use crate::{
     formats::codes::address::Reach,
     frontend::{
@@ -105,7 +105,8 @@ async fn close_codes(env: &Env, code: String) -> Result<(), Problem> {
             (_, computers) => format!("closed code {}; the {computers} computers that came with it stay", code.number),
         });
     }
-    note_if_alone(env, &client).await
+    note_untold(env, &closed);
+    Ok(())
 }
 
 /// Says where the code does not work, and the ways out.

@@ -15,6 +15,7 @@ use super::{
     data_dir::{DataDirs, claim, probe_node, read_network},
     input::read_input,
     last_start::{save_reach_args, write_reach_args},
+    open_network::OpenArgs,
     running::run_node,
     stop::stop_node,
     up::{ReachArgs, save_meeting},
@@ -38,7 +39,7 @@ const ENTERS_WITHIN: Duration = Duration::from_secs(15);
 ///
 /// The code is all you need. Next time, `neblo up` returns to the same network. Each network has its own data
 /// directory, and your node has a different identity in each. If your friends meet through IPFS, it asks you first. A script passes
-/// --meet-through-ipfs.
+/// --meet-through-ipfs. It also asks before it joins an open network, for which a script passes --open.
 ///
 /// It also takes the message of `neblo address`, by which a friend tells you a new address. A running node goes on running then.
 #[derive(Debug, Args)]
@@ -60,6 +61,8 @@ pub(super) struct Join {
     /// Join even if this may merge your network with another one of the same name
     #[arg(long)]
     same_network: bool,
+    #[command(flatten)]
+    open: OpenArgs,
     #[command(flatten)]
     reach: ReachArgs,
 }
@@ -135,6 +138,7 @@ impl Join {
         ipfs.meet = Some(agree_on_ipfs(env.out, self.reach.choose_meeting(&before), code.meets)?);
         let after = Config { network: network.clone(), secret: code.network.secret, ipfs, ..before };
         after.check_meeting()?;
+        self.open.confirm_code(env.out, data_dir, &after)?;
         if probe_node(data_dir).await? {
             stop_newcomer(env, data_dir, network).await?;
         }

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::{Env, absolute};
 use crate::{
-    formats::units::{Cap, describe_day, human},
+    formats::units::{describe_day, human, read_amount},
     frontend::api::{
         AdoptRequest, Client, KeepRequest, KeeperStatus, KeeperSummary, KeeperTrouble, KeptPublication, KeptState,
         LeftFolder, PlannedOrders, RefuseRequest, SaveCopyRequest, Status,
@@ -58,11 +58,11 @@ enum Size {
 }
 
 fn parse_size(text: &str) -> Result<Size, String> {
-    match text.parse() {
-        _ if text.eq_ignore_ascii_case("off") => Ok(Size::Off),
-        Ok(Cap::Bytes(bytes)) => Ok(Size::Bytes(bytes)),
-        _ => Err("write a size such as 200GB, or off".to_owned()),
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(Size::Off);
     }
+    let bytes = read_amount(text)?.bytes();
+    bytes.map(Size::Bytes).ok_or_else(|| "write a size such as 200GB, or off".to_owned())
 }
 
 impl Keep {
@@ -138,10 +138,12 @@ fn describe(env: &Env, status: &KeeperStatus) -> String {
     lines.extend(status.refused.iter().map(|name| format!("{:<9} {:>10}  {:<16}  {name}", "refused", "", "")));
     let size = bytesize::ByteSize::b(size).display().si();
     lines.push(format!("this node keeps copies: {} of {size} are used, in {dir}", human(status.used)));
+    lines.extend(status.smaller_disk.map(|disk| format!("its whole disk has only {}", human(disk))));
     lines
         .extend((status.waiting > 0).then(|| format!("{} more follow when their publishers are here", status.waiting)));
     let count = |state| status.copies.iter().filter(|copy| copy.state == state).count();
     let summary = KeeperSummary {
+        size: status.size,
         trouble: status.trouble.clone(),
         kept: count(KeptState::Kept),
         unchecked: status.unchecked,
@@ -168,7 +170,8 @@ fn describe_left_folder(LeftFolder { dir, moves }: &LeftFolder) -> String {
 pub(super) fn describe_keeping(summary: Option<&KeeperSummary>) -> String {
     let Some(summary) = summary else { return String::new() };
     let warnings: String = list_warnings(summary).iter().map(|warning| format!("\n            {warning}")).collect();
-    format!("\nkeeping     {} for friends{warnings}", count_copies(summary.kept))
+    let size = summary.size.map(|size| format!(", in up to {}", bytesize::ByteSize::b(size).display().si()));
+    format!("\nkeeping     {} for friends{}{warnings}", count_copies(summary.kept), size.unwrap_or_default())
 }
 
 fn count_copies(count: usize) -> String {

@@ -26,6 +26,8 @@ use crate::{
 
 /// The file that leads a browser to the page.
 const ENTRANCE_FILE: &str = ".open-neblo.html";
+/// The file that says why there is no page.
+const PROBLEM_FILE: &str = ".neblo-problem.txt";
 
 /// Open the page of your node in a browser
 ///
@@ -54,6 +56,19 @@ pub(super) struct Open {
 
 impl Open {
     pub(super) async fn run(self, env: &Env) -> Result<(), Problem> {
+        let opened = self.open(env).await;
+        if let Err(problem) = &opened
+            && !self.print
+            && !env.out.json()
+            && !env.out.interactive()
+        {
+            // The desktop may be what has failed.
+            let _is_hidden = show_problem(problem);
+        }
+        opened
+    }
+
+    async fn open(&self, env: &Env) -> Result<(), Problem> {
         let client = match env.client() {
             Ok(client) if probe_node(client.data_dir()).await? => client,
             // The page leads to the other circles.
@@ -69,13 +84,16 @@ impl Open {
     }
 
     async fn welcome(&self, env: &Env) -> Result<(), Problem> {
-        if self.print || env.out.json() {
+        if env.out.json() {
             return Err(explain_no_network());
         }
         let welcome = Welcome::new(&env.data_dirs);
         let page = Page::new(welcome.build_router());
         let failed = |error| Problem::failed(format!("cannot open the page: {error}"));
         let (address, folder) = (page.open(self.port).await.map_err(failed)?, tempfile::tempdir().map_err(failed)?);
+        if let Some(user) = self.user {
+            page.admit_user(user).await;
+        }
         self.show(env, folder.path(), &PageAddress { address })?;
         env.out.say("you are in no network yet; join or start one on the page");
         welcome.wait_for_node().await
@@ -87,7 +105,7 @@ impl Open {
             env.out.data(page, |page| page.address.clone());
             return Ok(());
         }
-        let shown = desktop::show(&write_entrance(folder, &page.address)?);
+        let shown = desktop::show(&write_private(folder, ENTRANCE_FILE, &write_entrance(&page.address))?);
         // Without a terminal, the desktop writes messages to its log.
         if !env.out.interactive() {
             return shown
@@ -124,16 +142,27 @@ async fn start_node(env: &Env) -> Result<Client, Problem> {
     Ok(client)
 }
 
-/// Writes a file that leads to `address`, for its owner alone. Other users could read the address in a browser's command line.
-fn write_entrance(folder: &Path, address: &str) -> Result<PathBuf, Problem> {
+/// Shows a failure on the desktop. A start from the menu has no terminal.
+fn show_problem(problem: &Problem) -> Result<(), Problem> {
+    let text = format!("NEBLO cannot open its page.\n\n{problem}\n");
+    desktop::show(&write_private(&std::env::temp_dir(), PROBLEM_FILE, &text)?)
+}
+
+/// Writes a document that leads to `address`. Other users could read that in a browser's command line.
+fn write_entrance(address: &str) -> String {
+    format!(r#"<!doctype html><title>NEBLO</title><meta http-equiv="refresh" content="0; url={address}">"#)
+}
+
+/// Writes a file for a program of the desktop. Only its owner can read it.
+fn write_private(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Problem> {
     // A browser from a snap package reads neither the data directory nor `/tmp`.
     let has_snaps = find_home().is_some_and(|home| home.join("snap").is_dir());
     let folder = if has_snaps { desktop::find_download_folder()? } else { folder.to_owned() };
     desktop::create_folder(&folder)?;
-    let path = folder.join(ENTRANCE_FILE);
+    let path = folder.join(name);
     let write = || {
         let mut file = tempfile::NamedTempFile::new_in(&folder)?;
-        write!(file, r#"<!doctype html><title>NEBLO</title><meta http-equiv="refresh" content="0; url={address}">"#)?;
+        file.write_all(text.as_bytes())?;
         persist(file, &path, Durability::Lazy)
     };
     write().map_err(|error| Problem::failed(format!("cannot write {}: {error}", path.display())))?;

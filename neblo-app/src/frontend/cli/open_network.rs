@@ -5,9 +5,10 @@ use std::path::Path;
 use clap::{Args, builder::BoolishValueParser};
 use neblo_behaviour::Clock;
 
-use super::data_dir::claim;
+use super::{accepting::confirm, data_dir::claim};
 use crate::{
     config::Config,
+    frontend::output::Output,
     node::{
         DataDir,
         membership::{choose_open_network, would_enter_open_network},
@@ -23,6 +24,15 @@ pub(super) struct OpenArgs {
 }
 
 impl OpenArgs {
+    /// Asks before a code leads a new directory into an open network. `config` has the code's network.
+    pub(super) fn confirm_code(&self, out: Output, data_dir: &Path, config: &Config) -> Result<(), Problem> {
+        if self.open || !would_enter_open_network(data_dir, config, Clock::system())? {
+            return Ok(());
+        }
+        let why = "this code is for an open network: anybody who finds one of its nodes can join, and fetch all that is listed";
+        confirm(out, why, "--open, or set NEBLO_OPEN=1")
+    }
+
     /// Refuses a new directory without a circle, or records that its user has chosen an open network.
     pub(super) fn apply(&self, data_dir: &Path, config: &Config) -> Result<(), Problem> {
         if !would_enter_open_network(data_dir, config, Clock::system())? {

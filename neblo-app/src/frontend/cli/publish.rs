@@ -14,13 +14,9 @@ use clap::Args;
 use neblo_platform::paths::{is_pipe, is_process_path};
 use tokio::io::AsyncRead;
 
-use super::{
-    Env, absolute,
-    batch::Batch,
-    input::{explain_unreadable, extract_path},
-};
+use super::{Env, absolute, batch::Batch, input::explain_unreadable};
 use crate::{
-    formats::{codes::link::to_short, metadata::check_tag},
+    formats::{codes::link::to_short, metadata::check_tag, paths::extract_path},
     frontend::{
         api::{
             Client, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent, PublishRequest,

@@ -5,7 +5,10 @@ use clap::Args;
 use super::Env;
 use crate::{
     formats::units::describe_time,
-    frontend::api::{self, Client, ListedCode},
+    frontend::{
+        api::{self, ListedCode},
+        foreground::circle_notices::describe_untold,
+    },
     problem::Problem,
 };
 
@@ -50,6 +53,7 @@ impl Remove {
             if codes.iter().any(|code| code.is_overused || code.is_recovered && !code.is_removed) {
                 env.out.say("your friends find their peer in `neblo status --details`");
             }
+            note_untold(env, &codes);
             return Ok(());
         }
         let request = api::CodeRequest { code: self.code.join(" ") };
@@ -66,16 +70,15 @@ impl Remove {
                 "note: keepers serve their files until their computers hear of this, or for up to 30 days; `neblo keep --refuse` ends that at once",
             );
         }
-        note_if_alone(env, &client).await
+        note_untold(env, &removed);
+        Ok(())
     }
 }
 
-pub(super) async fn note_if_alone(env: &Env, client: &Client) -> Result<(), Problem> {
-    let status: api::Status = client.get("/v1/status").await?;
-    if status.circle.is_some_and(|circle| circle.people_here < 2) {
-        env.out.say("note: your friends learn of it once one of them meets this computer");
+pub(super) fn note_untold(env: &Env, codes: &[ListedCode]) {
+    if let Some(text) = describe_untold(codes.iter().filter(|code| code.is_untold).count()) {
+        env.out.say(format_args!("note: {text}"));
     }
-    Ok(())
 }
 
 fn count_computers(count: usize) -> String {

@@ -20,7 +20,7 @@ use crate::{
             readiness::{describe_circle, explain_wait},
         },
     },
-    model::{AddressUse, RelayLimit, RelayLimitReason},
+    model::{AddressUse, MissingConsent, Preferences, RelayLimit, RelayLimitReason},
     problem::{Code, Problem},
     storage::traces::list_examples,
 };
@@ -129,6 +129,8 @@ fn describe(status: &api::Status) -> String {
     text.extend(status.observers.iter().map(|observer| describe_observer(observer, status)));
     text.extend(status.next_batch.map(describe_batch));
     text.push_str(&describe_trust(status));
+    text.extend(status.missing_consent.and_then(describe_ongoing));
+    text.push_str(&describe_settings(status, false));
     let is_said = status
         .reachability
         .to_do
@@ -156,6 +158,37 @@ fn describe_relayed(bytes: u64) -> String {
         0 => "\nrelayed     nothing yet".to_owned(),
         _ => format!("\nrelayed     {} for others since the start; your line carries that twice", human(bytes)),
     }
+}
+
+/// Names what has begun before the consent was missing.
+fn describe_ongoing(MissingConsent { downloads, uploads, tunnels, .. }: MissingConsent) -> Option<String> {
+    let all = [(downloads, "your downloads"), (uploads, "downloads from you"), (tunnels, "connections to services")];
+    let names: Vec<_> = all.into_iter().filter(|(count, _)| *count > 0).map(|(_, name)| name).collect();
+    (!names.is_empty()).then(|| format!("\ngoing on    what has begun is not paused: {}", names.join(", ")))
+}
+
+/// Describes the user's settings, and a mistake in them. With `shows_all`, it also names those that are not set.
+fn describe_settings(status: &api::Status, shows_all: bool) -> String {
+    let mut text = String::new();
+    if let Some(Preferences { upload_rate, download_rate, download_folder, .. }) = &status.preferences {
+        if shows_all || upload_rate.or(*download_rate).is_some() {
+            let [up, down] =
+                [upload_rate, download_rate].map(|rate| rate.map_or("no limit".to_owned(), |rate| human(rate) + "/s"));
+            text.push_str(&format!("\nspeed       {up} for what you share, {down} for what you get"));
+        }
+        if shows_all || download_folder.is_some() {
+            let usual = "NEBLO in your folder for downloads".to_owned();
+            let folder = download_folder.as_ref().map_or(usual, |folder| folder.display().to_string());
+            text.push_str(&format!("\ndownloads   the page saves them in {folder}"));
+        }
+    }
+    if let Some(trouble) = &status.settings_trouble {
+        text.push_str(&format!(
+            "\ntrouble     {trouble};\n{:12}your node cannot start again until you correct that",
+            ""
+        ));
+    }
+    text
 }
 
 fn describe_disk_trouble(trouble: &str) -> String {
@@ -263,7 +296,7 @@ fn describe_trust(status: &api::Status) -> String {
         (_, count) => format!("--allow-weak still holds for {count} of your files, downloads, ports and posts"),
     };
     format!(
-        "\ntrust       {what}; to take that back, see Config\n            in `neblo open`, or set paths.allow_weak = false in \
+        "\ntrust       {what}; to take that back, see Settings\n            in `neblo open`, or set paths.allow_weak = false in \
          neblo.toml and restart"
     )
 }
@@ -334,6 +367,8 @@ fn describe_details(status: &api::Status) -> String {
         human(status.relayed_bytes)
     ));
     text.push_str(&describe_relay_limit(status.relay_limit));
+    text.push_str(&describe_settings(status, true));
+    text.extend(status.missing_consent.and_then(describe_ongoing));
     text.push_str(&format!("\nmemory      {} in buffers for others", human(status.memory_used as u64)));
     if status.memory_cuts > 0 {
         text.push_str(&format!("; {} connections cut off at limits.memory", status.memory_cuts));

@@ -12,6 +12,7 @@ use super::{
     data_dir::{STARTS_WITHIN, is_running},
     supervisor::restarts::{Supervisor, cancel_restarts},
 };
+use crate::frontend::foreground::circle_notices::describe_untold;
 use crate::{
     frontend::api::{Client, NodeNeed, describe_unconfirmed},
     problem::{Code, Problem},
@@ -45,11 +46,11 @@ impl Stop {
             client => client?,
         };
         let need = stop_node(&client).await?;
-        env.out.data(&need, |NodeNeed { users, only_here, unconfirmed }| {
+        env.out.data(&need, |NodeNeed { users, only_here, unconfirmed, untold_codes }| {
             let only_here = list_examples(only_here)
                 .map(|names| format!("only this computer has {names}: friends must wait until it is back"));
             let lines = ["stopped".to_owned(), users.describe_end()].into_iter().chain(only_here);
-            let lines = lines.chain(describe_unconfirmed(unconfirmed));
+            let lines = lines.chain(describe_unconfirmed(unconfirmed)).chain(describe_untold(*untold_codes));
             lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
         });
         Ok(())

@@ -23,6 +23,7 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             }
             NextStep::WaitForFriends => "check the network connection, and wait until a friend is back".into(),
             NextStep::RestoreIdentity => "restore the file `identity` from a backup, or join with a new code".into(),
+            NextStep::AskForNewCode => "ask for a new code, and join with it".into(),
             NextStep::UseNetwork { network } => format!("start a node in the network {network}"),
             NextStep::CopyWholeLink => "pass the whole link, as `Files::publish` or `Files::search` returned it".into(),
             NextStep::GetNewVersion { link } => format!("call `Files::get` with {link}"),

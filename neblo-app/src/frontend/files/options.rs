@@ -189,6 +189,11 @@ impl Options {
         let data = std::path::absolute(&self.data)
             .map_err(|error| Problem::usage(format!("{}: {error}", self.data.display())))?;
         if let Some(code) = &self.code {
+            let joined = Config { secret: code.network.secret, ..Config::default() };
+            if !self.allow_open && would_enter_open_network(&data, &joined, clock.clone())? {
+                return Err(Problem::usage("this code is for an open network, which anybody can join")
+                    .hint("if you want that, use `Options::from_code` and `Options::with_open_network`"));
+            }
             let accepted = prepare_to_accept(&data, &code.network.name, code.network.secret, &self.randomness)
                 .and_then(|builder| Ok(builder.accept(code)?));
             drop(accepted.map_err(hints::word)?);

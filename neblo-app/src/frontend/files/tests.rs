@@ -170,6 +170,10 @@ fn a_new_folder_enters_an_open_network_only_by_choice() {
         let unasked = options(dir.path(), 0).with_open_network(false);
         let problem = unasked.clone().join().await.unwrap_err();
         assert!(problem.code == Code::Usage && problem.hint.unwrap().contains("with_open_network"));
+        let elsewhere = tempfile::tempdir().unwrap();
+        let code = join(&net.add_machine(), options(elsewhere.path(), 0)).await.invite().await.unwrap();
+        let problem = Files::join_circle(dir.path().join("node-0"), &code).await.unwrap_err();
+        assert!(problem.code == Code::Usage && problem.hint.unwrap().contains("with_open_network"));
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
 
         // A refused code leaves an identity behind.

@@ -6,6 +6,16 @@ pub(crate) const WRITE_RECOVERY_TEXT: &str = "if you lose this computer, only yo
 
 pub(crate) const OPEN_NETWORK: &str = "this is an open network: anybody who finds one of its nodes can join without a code, and fetch all that is listed\n  next: for a circle of invited friends, run `neblo new NAME`";
 
+/// Words that no friend has heard of the end of so many codes.
+pub(crate) fn describe_untold(codes: usize) -> Option<String> {
+    let codes = match codes {
+        0 => return None,
+        1 => "a code".to_owned(),
+        more => format!("{more} codes"),
+    };
+    Some(format!("you have ended {codes}, but your friends learn of it only once one of them meets this computer"))
+}
+
 /// Lists warnings, each with its label in the status.
 pub(crate) fn list_warnings(circle: &Circle) -> Vec<(&'static str, String)> {
     let moved =
@@ -31,5 +41,6 @@ pub(crate) fn list_warnings(circle: &Circle) -> Vec<(&'static str, String)> {
 pub(crate) fn write_status_lines(circle: &Circle, is_alone: bool) -> String {
     let warnings = list_warnings(circle).into_iter().filter(|(label, _)| !is_alone || *label != "address");
     let recovery = circle.needs_recovery_text.then(|| ("recovery", WRITE_RECOVERY_TEXT.to_owned()));
-    warnings.chain(recovery).map(|(label, text)| format!("\n{label:<12}{text}")).collect()
+    let untold = describe_untold(circle.untold_codes).map(|text| ("codes", text));
+    warnings.chain(untold).chain(recovery).map(|(label, text)| format!("\n{label:<12}{text}")).collect()
 }

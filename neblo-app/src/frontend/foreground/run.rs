@@ -59,6 +59,11 @@ pub(crate) async fn run(
             data_dir.join(IDENTITY_FILE).display()
         ));
     }
+    if let Ok(circle) = node.net().host().describe_circle().await
+        && circle.title != network
+    {
+        crate::node::membership::save_title(data_dir, &circle.title);
+    }
     let socket = api::bind(data_dir)?;
     // Scripts take the first line of output as a sign that socket and page listen.
     let router = api::build_router(node.service().clone());

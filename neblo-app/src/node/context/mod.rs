@@ -31,6 +31,7 @@ pub(super) mod versions;
 use std::path::Path;
 use std::sync::Arc;
 
+use neblo_behaviour::State;
 use neblo_behaviour::internal::WatcherExt;
 use neblo_behaviour::swarm::{Handle, Watcher};
 use neblo_protocol::interface;
@@ -44,10 +45,10 @@ use self::{
     catalogue::HomeCatalogue, comeback::Attendance, consent::Consents, revocation_posts::BatchRevocations,
     revocations::RevocationOffers,
 };
-use super::{datadir::DataDir, diagnosis, failure, net::Net};
+use super::{datadir::DataDir, diagnosis, failure, membership, net::Net};
 use crate::{
     config::Config,
-    formats::codes::link::{Inside, LinkError, Target, Wanted},
+    formats::codes::link::{Inside, Target, Wanted},
     model,
     problem::{Code, NextStep, NodeProblem},
     storage::{disks::Disks, store::Store},
@@ -153,8 +154,7 @@ impl Context {
 
     /// Parses a link or root, and checks that a link belongs to this network.
     pub(super) fn parse_target(&self, text: &str) -> Result<Target, NodeProblem> {
-        let wrong = |error: LinkError| NodeProblem::usage(error.to_string()).next(NextStep::CopyWholeLink);
-        let target: Target = text.parse().map_err(wrong)?;
+        let target: Target = text.parse()?;
         if let Target::Link(link) = &target {
             self.check_network(&link.network)?;
         }
@@ -183,6 +183,11 @@ impl Context {
         }
     }
 
+    /// Fails if this node's invitation has been taken back. Waiting does not help then.
+    pub(super) fn check_membership(&self) -> Result<(), NodeProblem> {
+        if matches!(self.watcher.get().state, State::Removed) { Err(membership::explain_removal()) } else { Ok(()) }
+    }
+
     /// Explains what cuts this node off, if it knows that.
     pub(super) fn diagnose(&self) -> Option<NodeProblem> {
         diagnosis::diagnose(&self.net, &self.data, &self.config)
@@ -193,7 +198,7 @@ impl Context {
         if problem.code != Code::Unreachable {
             return problem;
         }
-        let cause = super::membership::explain_lost_place(self.net.host()).or_else(|| self.diagnose());
+        let cause = membership::explain_lost_place(self.net.host()).or_else(|| self.diagnose());
         cause.map_or(problem, |cause| NodeProblem { message: format!("cannot {what}: {}", cause.message), ..cause })
     }
 
@@ -209,7 +214,13 @@ impl Context {
         let present = status.neighbours.iter().filter_map(|peer| peer_name(peer)).collect();
         let now = self.clock().unix_seconds();
         self.data.remember(|remembered| remembered.note_present(network, &present, now));
-        self.data.remembered().count_computers(network, &present, now)
+        let mut remembered = self.data.remembered();
+        if self.is_in_circle() {
+            // Somebody who was removed is not away.
+            let members: Vec<_> = self.watcher.company().known.iter().filter_map(|peer| peer_name(peer)).collect();
+            remembered.seen.values_mut().for_each(|seen| seen.retain(|peer, _| members.contains(peer)));
+        }
+        remembered.count_computers(network, &present, now)
     }
 }
 

@@ -18,7 +18,7 @@ use super::{
     request::TIMEOUT,
 };
 use crate::{
-    formats::codes::{follow::FollowLink, link::LinkError},
+    formats::codes::follow::FollowLink,
     model::{GetEvent, GetRequest},
     node::downloads::Downloads,
     problem::NodeProblem,
@@ -73,10 +73,7 @@ impl Downloads {
     /// Follows a link, and sends the events of each version until the reader disconnects. With `waits`, the node goes on without it.
     pub(crate) async fn follow(&self, options: GetRequest, events: mpsc::Sender<GetEvent>) -> Result<(), NodeProblem> {
         let link: FollowLink = options.target.parse()?;
-        if link.network != self.node.config().network {
-            let foreign = LinkError::ForeignNetwork { link: link.network, here: self.node.config().network.clone() };
-            return Err(NodeProblem::usage(foreign.to_string()));
-        }
+        self.node.check_network(&link.network)?;
         let (output, seen) = (PathBuf::from(&options.output), options.folder);
         let looking = self.node.run_at(Path::new(&options.output), move || {
             let folder = output.canonicalize().ok().filter(|folder| output.is_absolute() && folder.is_dir());

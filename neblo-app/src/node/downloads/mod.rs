@@ -41,8 +41,8 @@ mod viewing;
 use std::sync::Arc;
 
 use self::{pending::PendingDownloads, running::Active, viewing::Viewing};
-use super::{contents::Contents, context::Context};
-use crate::streams::transfer::RateLimiter;
+use super::{contents::Contents, context::Context, uploads::LocalSource};
+use crate::{model::TransferState, streams::transfer::RateLimiter};
 
 /// The downloads of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -50,14 +50,35 @@ pub(crate) struct Downloads {
     node: Arc<Context>,
     contents: Arc<Contents>,
     download: RateLimiter,
+    /// The copies that this node keeps for others.
+    kept: Arc<dyn LocalSource>,
     active: Arc<Active>,
     viewing: Arc<Viewing>,
     pending: Arc<PendingDownloads>,
 }
 
 impl Downloads {
-    pub(super) fn new(node: Arc<Context>, contents: Arc<Contents>, download: RateLimiter) -> Self {
-        Self { node, contents, download, active: Arc::default(), viewing: Arc::default(), pending: Arc::default() }
+    pub(super) fn new(
+        node: Arc<Context>,
+        contents: Arc<Contents>,
+        download: RateLimiter,
+        kept: Arc<dyn LocalSource>,
+    ) -> Self {
+        Self {
+            node,
+            contents,
+            download,
+            kept,
+            active: Arc::default(),
+            viewing: Arc::default(),
+            pending: Arc::default(),
+        }
+    }
+
+    /// Counts those that get data now.
+    pub(super) fn count_receiving(&self) -> usize {
+        let running = self.active.running();
+        running.values().filter(|running| running.progress.borrow().transfer.state == TransferState::Running).count()
     }
 
     /// Counts those that have not ended yet.

@@ -156,7 +156,7 @@ impl Downloads {
         tasks::spawn(CancellationToken::run_until_cancelled_owned(cancel, async move {
             pause.await;
             while let Err(problem) = downloads.start_requested(&download).await {
-                let has_failed = problem.code != Code::Unreachable;
+                let has_failed = problem.code != Code::Unreachable || problem.next == Some(NextStep::AskForNewCode);
                 if let Some(pending) = downloads.pending.pending.lock().get_mut(&download.target) {
                     (pending.problem, pending.has_failed) = (Some(problem), has_failed);
                 }
@@ -174,11 +174,15 @@ impl Downloads {
         &self,
         PendingDownload { target, folder, follow }: &PendingDownload,
     ) -> Result<(), NodeProblem> {
+        self.node.check_membership()?;
         let wanted = match FollowLink::find(target)? {
             Some(link) if *follow => return self.start_requested_follow(link, folder).await,
             Some(link) => Wanted::Whole(Target::Link(self.find_latest(link, false).await?)),
-            None => self.node.parse_wanted(target)?,
+            None => Wanted::read(target)?,
         };
+        if let Target::Link(link) = wanted.publication() {
+            self.node.check_network(&link.network)?;
+        }
         let _one_at_a_time = self.pending.publications.lock(Path::new(&hex::encode(wanted.publication().root()))).await;
         self.node.check_nodes("fetch", false).await?;
         let (link, inside) = match wanted {

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::Either;
+use neblo_behaviour::internal::WatcherExt;
 use neblo_behaviour::swarm::{AnonymousStream, Finder};
 use neblo_protocol::{
     backoff::Backoff,
+    client::AnonymitySet,
     interface::{Failure, Refusal},
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -22,6 +25,7 @@ use crate::{
         downloads::Downloads,
         failure,
         steering::{MovingStream, Steering, has_moved},
+        uploads::LocalStream,
     },
     problem::{Code, NextStep, NodeProblem},
     storage::content::Root,
@@ -78,6 +82,7 @@ pub(super) struct Publishers {
     handshake_time: Duration,
     /// Failures since the last stream.
     failures: u32,
+    has_read_own_copy: bool,
     /// Whether the content ever had a publisher.
     was_found: bool,
     /// Lookups without a publisher since the last one with any.
@@ -124,6 +129,7 @@ impl Publishers {
             has_failed: false,
             handshake_time: Duration::ZERO,
             failures: 0,
+            has_read_own_copy: false,
             problem: None,
             is_unknown: false,
         }
@@ -215,7 +221,7 @@ impl Publishers {
 }
 
 impl Sources for Publishers {
-    type Stream = MovingStream<AnonymousStream>;
+    type Stream = Either<MovingStream<AnonymousStream>, LocalStream>;
 
     async fn wait_for_turn(&mut self) {
         if self.has_turn() {
@@ -240,13 +246,13 @@ impl Sources for Publishers {
     }
 
     async fn open(&mut self) -> Result<Self::Stream, NoMoreSources> {
-        self.open_stream(&[]).await.map(|(stream, _)| stream)
+        self.open_any(&[]).await.map(|(stream, _)| stream)
     }
 
     async fn open_early(&mut self, first: &EarlyRequest) -> Result<(Self::Stream, bool), NoMoreSources> {
         // Publishers know only the root of the publication.
         let early = if *first.root() == self.root { first.encode() } else { Vec::new() };
-        self.open_stream(&early).await
+        self.open_any(&early).await
     }
 
     fn handshake_time(&self) -> Duration {
@@ -277,6 +283,27 @@ impl Sources for Publishers {
 }
 
 impl Publishers {
+    async fn open_any(&mut self, early: &[u8]) -> Result<(<Self as Sources>::Stream, bool), NoMoreSources> {
+        if let Some(stream) = self.open_own_copy() {
+            return Ok((Either::Right(stream), false));
+        }
+        self.open_stream(early).await.map(|(stream, is_sent)| (Either::Left(stream), is_sent))
+    }
+
+    /// Reads a keeper's own copy, once, if too few are here for a path that leads back to it.
+    ///
+    /// Among four or more, a keeper fetches like everybody else. Otherwise, the others would know that no request for a kept file is its own.
+    fn open_own_copy(&mut self) -> Option<LocalStream> {
+        let node = &self.downloads.node;
+        if self.has_read_own_copy || node.watcher.company().online.len() + 1 >= AnonymitySet::LEAST {
+            return None;
+        }
+        let stream = self.downloads.kept.open_local(&self.root)?;
+        (self.has_read_own_copy, self.is_listed) = (true, false);
+        self.progress.send_modify(|progress| progress.record_connected(node.clock()));
+        Some(stream)
+    }
+
     /// Opens a stream with early data. Also returns whether the publisher has accepted that.
     ///
     /// It fails without a `problem` if it gave up its turn.
@@ -353,7 +380,13 @@ impl Publishers {
         let why = match failure {
             Failure::NoPath | Failure::NoRoute => "the node is still finding a way to the others".to_owned(),
             Failure::TooWeak { .. } => failure::describe(failure),
-            Failure::ServerIsFirstRelay => write_warning(&failure::describe(failure), &NextStep::AllowWeak),
+            Failure::ServerIsFirstRelay => {
+                let warning = write_warning(&failure::describe(failure), &NextStep::AllowWeak);
+                if !self.progress.borrow().warnings.contains(&warning) {
+                    self.progress.send_modify(|progress| progress.warnings.push(warning));
+                }
+                failure::describe(failure)
+            }
             Failure::StreamRefused(Refusal::Full) => {
                 "its publisher, or a relay on the way, has no room for another stream".to_owned()
             }

@@ -77,6 +77,8 @@ struct Location {
     tidy_trouble: Option<KeeperTrouble>,
     /// Whether other users of this computer can read the folder.
     is_exposed: bool,
+    /// The size of its disk.
+    disk_size: Option<u64>,
     /// Grows whenever work that has failed is worth another try.
     generation: u64,
     /// Copies that have had no row for a while, so that nobody has told this node about their revocations.
@@ -182,6 +184,10 @@ impl Copies {
 
     pub(super) fn is_exposed(&self) -> bool {
         self.place().is_exposed
+    }
+
+    pub(super) fn disk_size(&self) -> Option<u64> {
+        self.place().disk_size
     }
 
     pub(super) fn list_leftovers(&self) -> Vec<Leftover> {

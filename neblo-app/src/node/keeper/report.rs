@@ -38,6 +38,7 @@ impl Keeper {
         let (today, no_room) = (self.node.today(), self.state().left_out);
         let mut summary = KeeperSummary { trouble: self.diagnose(), no_room, ..KeeperSummary::default() };
         let ledger = self.copies().ledger();
+        summary.size = Some(ledger.size);
         for copy in ledger.copies.values().filter(|it| !it.is_previews()) {
             let state = describe_state(&ledger, copy, today);
             summary.kept += usize::from(state == KeptState::Kept);
@@ -61,7 +62,7 @@ impl Keeper {
         let status = KeeperStatus { refused, left_behind: left_behind.collect(), ..KeeperStatus::default() };
         let Some((folder, summary)) = self.folder().zip(self.summarize()) else { return Ok(status) };
         let (today, waiting) = (self.node.today(), self.state().waiting);
-        let is_exposed = self.copies().is_exposed();
+        let (is_exposed, disk_size) = (self.copies().is_exposed(), self.copies().disk_size());
         let ledger = self.copies().ledger();
         let describe = |copy: &KeptCopy| KeptPublication {
             name: copy.metadata.name.clone(),
@@ -86,6 +87,7 @@ impl Keeper {
             no_room: summary.no_room,
             unchecked: summary.unchecked,
             is_exposed,
+            smaller_disk: disk_size.filter(|size| *size < ledger.size),
             copies,
             ..status
         })

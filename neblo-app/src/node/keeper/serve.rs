@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, FutureExt};
 use neblo_behaviour::swarm::IncomingStream;
 use tokio::runtime;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{compat::TokioAsyncReadCompatExt, sync::CancellationToken};
 
 use super::{
     Keeper,
@@ -13,13 +13,21 @@ use super::{
 };
 use crate::{
     formats::metadata::lease::Lease,
-    node::served_streams::Activity,
+    node::{
+        served_streams::Activity,
+        uploads::{LocalSource, LocalStream},
+    },
     storage::content::{Attributes, Content, ContentError, Root},
     streams::transfer::{
-        Catalogue, Status,
+        Catalogue, RateLimiter, ServeOptions, Status,
         keeping::{FOR_A_BATCH, FOR_A_GROWING_COPY, WITH_A_LEASE, receive_lease},
+        serve_from,
     },
+    tasks,
 };
+
+/// Bytes between a copy and this node's own download of it.
+const LOCAL_BUFFER: usize = 256 * 1024;
 
 impl Keeper {
     /// Serves a stream to a copy. Returns any other stream.
@@ -63,6 +71,23 @@ impl Keeper {
     async fn renew(&self, lease: Lease) -> bool {
         let today = self.node.today();
         self.change(move |copies| copies.renew(lease, today)).await.unwrap_or(false)
+    }
+}
+
+impl LocalSource for Keeper {
+    fn open_local(&self, root: &Root) -> Option<LocalStream> {
+        let id = self.copies().ledger().copies.values().find(|it| it.root() == *root && it.is_whole())?.id();
+        let reader = self.copies().read(id, self.node.today()).filter(|_| self.is_serving())?;
+        let disk = self.node.disks.find(reader.files.path());
+        let served = Arc::new(ServedCopy::new(self.clone(), reader, self.node.stopping.clone()));
+        let upload = RateLimiter::with_clock(None, self.node.clock().clone());
+        let (here, there) = tokio::io::duplex(LOCAL_BUFFER);
+        tasks::spawn(async move {
+            let options = ServeOptions { upload, ..ServeOptions::default() };
+            let ended = serve_from(&disk, there.compat(), None, served, options).await;
+            tracing::debug!(target: "neblo", ?ended, "served a copy to this node");
+        });
+        Some(here.compat())
     }
 }
 

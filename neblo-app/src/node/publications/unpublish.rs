@@ -48,8 +48,7 @@ impl Publications {
                 let lacks_consent = chosen.iter().any(|it| !self.node.has_command_consent(it.publication.allow_weak));
                 if lacks_consent && !self.node.is_cut_off() && self.node.is_weak().await {
                     let message = "cannot take it back with the batch: with fewer than 4 here, the others could tell that it is yours";
-                    return Err(NodeProblem::new(Code::Unreachable, message)
-                        .advise("it is still shared; wait for more friends, or take it back at once with --now"));
+                    return Err(NodeProblem::new(Code::Unreachable, message).next(NextStep::UnpublishNow));
                 }
             }
             _ => {

@@ -15,7 +15,7 @@ use crate::{
         network::{Policy, check_title},
         spelling::fold,
     },
-    model::{self, InviteRequest, ListedCode, Reached},
+    model::{self, InviteRequest, ListedCode, Reached, reachability::classify_advice},
     node::{diagnosis::name_host, membership::explain_circle_trouble, run_blocking},
     problem::{Code, NextStep, NodeProblem},
 };
@@ -29,12 +29,13 @@ impl Service {
 
     pub(super) fn write_invitation(&self, request: InviteRequest) -> Result<model::Invitation, NodeProblem> {
         request.name.as_deref().map_or(Ok(()), check_title)?;
+        self.node.check_membership()?;
         let (host, mut options) = (self.node.net.host(), InviteOptions::default());
         (options.name, options.people) = (request.name, request.people);
         let Invitation { code, reach, .. } = host.invite(options).map_err(|error| match error {
             Error::NoAddress if self.node.config().hide_home => {
                 NodeProblem::new(Code::Unreachable, "you hide your home, and know no friend whom others can reach")
-                    .advise("let a friend found the circle, or name a way in with --announce")
+                    .next(NextStep::AnnounceWayIn)
             }
             error => error.into(),
         })?;
@@ -56,6 +57,7 @@ impl Service {
             subgroup_size: code.network.subgroup_size,
             reach,
             peers: code.peers.iter().map(describe_peer).collect(),
+            next: next_step.clone().map(classify_advice),
             next_step,
             people: code.people(),
             gives_away: self.list_own_hosts(&code.bootstrap()),
@@ -91,6 +93,7 @@ impl Service {
             is_recovering: circle.is_recovering,
             has_moved: circle.has_moved,
             overused_codes: circle.overused_codes,
+            untold_codes: self.list_untold_codes().len(),
             is_full: circle.is_full,
             is_turned_away,
         };
@@ -134,21 +137,37 @@ impl Service {
 
     /// Lists the codes that this node has made.
     pub(crate) async fn list_codes(&self) -> Result<Vec<ListedCode>, NodeProblem> {
-        Ok(self.node.net.host().list_codes().await?.into_iter().map(describe_code).collect())
+        let host = self.node.net.host();
+        let (codes, is_founder) = (host.list_codes().await?, host.describe_circle().await?.is_founder);
+        let untold = self.list_untold_codes();
+        Ok(codes.into_iter().map(|code| describe_code(code, is_founder, &untold)).collect())
     }
 
     /// Takes back the codes with this number, name or text. Returns them with the computers that were behind them.
     pub(crate) async fn remove_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
         let meant = self.find_codes(typed).await?;
+        let _alone = self.untold.changing.lock().await;
         for code in &meant {
+            self.record_untold(code.number).await;
             self.node.net.host().remove(code.number).await?;
         }
-        Ok(meant.into_iter().map(|code| ListedCode { is_removed: true, is_overused: false, ..code }).collect())
+        let untold = self.list_untold_codes();
+        let describe = |code: ListedCode| ListedCode {
+            is_removed: true,
+            is_overused: false,
+            is_untold: untold.contains(&code.number),
+            ..code
+        };
+        Ok(meant.into_iter().map(describe).collect())
     }
 
     /// Closes the codes with this number, name or text. Returns them with the computers that stay.
     pub(crate) async fn close_codes(&self, typed: &str) -> Result<Vec<ListedCode>, NodeProblem> {
+        let _alone = self.untold.changing.lock().await;
         for code in self.find_codes(typed).await? {
+            if !code.is_closed && !code.is_removed {
+                self.record_untold(code.number).await;
+            }
             self.node.net.host().close_code(code.number).await?;
         }
         self.find_codes(typed).await
@@ -198,10 +217,25 @@ fn describe_peer(peer: &InvitedPeer) -> model::InvitedPeer {
     }
 }
 
-fn describe_code(code: IssuedCode) -> ListedCode {
+fn describe_code(code: IssuedCode, is_founder: bool, untold: &BTreeSet<usize>) -> ListedCode {
     let IssuedCode {
         number, name, people, age, computers, here, is_removed, is_recovered, is_closed, is_overused, ..
     } = code;
     let (age, used_by) = (age.as_secs(), code.used_by.iter().map(ToString::to_string).collect());
-    ListedCode { number, name, people, age, computers, here, is_removed, is_recovered, is_closed, is_overused, used_by }
+    let (is_untold, is_own) = (untold.contains(&number) && (is_removed || is_closed), is_founder && people == 0);
+    ListedCode {
+        number,
+        name,
+        people,
+        age,
+        computers,
+        here,
+        is_removed,
+        is_recovered,
+        is_closed,
+        is_overused,
+        is_untold,
+        is_own,
+        used_by,
+    }
 }

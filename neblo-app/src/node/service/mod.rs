@@ -8,6 +8,7 @@
 //! | gives consent to weak anonymity, and takes it back | `consent` |
 //! | says which last copies an order would destroy | `last_copies` |
 //! | invites friends, and takes invitations back | `circle` |
+//! | remembers that no friend has heard of that yet | `untold` |
 //! | ends in order | `shutdown` |
 
 mod circle;
@@ -17,6 +18,7 @@ mod operations;
 mod preferences;
 mod shutdown;
 mod status;
+mod untold;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +27,7 @@ use futures::StreamExt;
 use tokio::{sync::OnceCell, task::AbortHandle};
 use tokio_util::sync::CancellationToken;
 
+use self::untold::UntoldCodes;
 use super::{
     contents::Contents, context::Context, downloads::Downloads, keeper::Keeper, programs::Programs,
     publications::Publications, search::Search, served_streams::ServedStreams, tunnels::Tunnels, uploads::Uploads,
@@ -57,6 +60,7 @@ pub struct Service {
     prepared_to_end: Arc<OnceCell<bool>>,
     /// Locked while a command ends the consent of earlier ones, so that it does not end that of a later one.
     accepting_consent: Arc<tokio::sync::Mutex<()>>,
+    untold: Arc<UntoldCodes>,
 }
 
 impl Service {
@@ -74,9 +78,10 @@ impl Service {
         node.load_batch_revocations().await?;
         let (publications, offering) =
             Publications::open(node.clone(), contents.clone(), uploads.clone(), served_streams.clone()).await;
+        let keeper = Keeper::open(node.clone(), uploads, download.clone()).await?;
         let service = Self {
-            keeper: Keeper::open(node.clone(), uploads, download.clone()).await?,
-            downloads: Downloads::new(node.clone(), contents.clone(), download.clone()),
+            downloads: Downloads::new(node.clone(), contents.clone(), download.clone(), Arc::new(keeper.clone())),
+            keeper,
             publications,
             search: Search::new(node.clone()),
             tunnels: Tunnels::new(node.clone(), rates.clone()),
@@ -87,6 +92,7 @@ impl Service {
             stop_requested: CancellationToken::new(),
             prepared_to_end: Arc::default(),
             accepting_consent: Arc::default(),
+            untold: Arc::new(UntoldCodes::load(node.store()).await?),
         };
         // Runs before anything is published, because publishing writes a hash tree before the row that uses it.
         contents.remove_unused().await;
@@ -102,6 +108,7 @@ impl Service {
             tasks::spawn(node.clone().keep_counting_people()).abort_handle(),
             tasks::spawn(node.clone().keep_consents()).abort_handle(),
             tasks::spawn(service.clone().keep_serving()).abort_handle(),
+            tasks::spawn(service.clone().keep_telling_codes()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_pending()).abort_handle(),
             tasks::spawn(service.downloads.clone().keep_freeing_cache()).abort_handle(),
             tasks::spawn(service.keeper.clone().keep_copies()).abort_handle(),

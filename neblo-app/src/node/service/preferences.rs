@@ -25,13 +25,25 @@ impl Service {
     }
 
     pub(crate) async fn read_preferences(&self) -> Result<Preferences, NodeProblem> {
+        self.describe_preferences(&self.read_settings().await).await
+    }
+
+    /// Reads the settings for the next start. The user may have edited them.
+    pub(super) async fn read_settings(&self) -> Result<Config, NodeProblem> {
         let data_dir = self.node.data.path().to_owned();
-        let saved = run_blocking(move || Ok(Config::load(&data_dir, Overrides::default())?)).await?;
+        run_blocking(move || Ok(Config::load(&data_dir, Overrides::default())?)).await
+    }
+
+    /// If the `saved` settings are damaged, it describes those with which the node runs.
+    pub(super) async fn describe_preferences(
+        &self,
+        saved: &Result<Config, NodeProblem>,
+    ) -> Result<Preferences, NodeProblem> {
         Ok(Preferences {
             upload_rate: self.rates.upload.rate(),
             download_rate: self.rates.download.rate(),
             download_folder: self.find_download_folder().await?,
-            meet_through_ipfs: saved.ipfs.is_on(),
+            meet_through_ipfs: saved.as_ref().unwrap_or(self.node.config()).ipfs.is_on(),
         })
     }
 
@@ -51,9 +63,8 @@ impl Service {
             .iter()
             .any(|(.., rate)| rate.is_some_and(|rate| !(LEAST_RATE..=i64::MAX.cast_unsigned()).contains(&rate)))
         {
-            return Err(
-                NodeProblem::usage("nothing would arrive at this speed").advise("allow at least 10 kB a second")
-            );
+            return Err(NodeProblem::usage("nothing would arrive at this speed")
+                .advise("name at least 10 kB/s or 0.08 Mbit/s, with the unit"));
         }
         let meets =
             changes.meet_through_ipfs.map(Option::unwrap_or_default).filter(|meets| *meets != old.meet_through_ipfs);

@@ -50,7 +50,8 @@ impl Service {
 
     pub(crate) async fn describe_need(&self) -> NodeNeed {
         let only_here = self.publications.list_only_here().await.unwrap_or_default();
-        NodeNeed { users: self.describe_use(), only_here, unconfirmed: self.node.list_unconfirmed() }
+        let untold_codes = self.list_untold_codes().len();
+        NodeNeed { users: self.describe_use(), only_here, unconfirmed: self.node.list_unconfirmed(), untold_codes }
     }
 
     /// Waits until a command asks the node to end.

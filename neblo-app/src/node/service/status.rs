@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, time::Duration};
 
 use libp2p::{PeerId, multiaddr::Protocol};
 use neblo_behaviour::swarm::Details;
-use neblo_protocol::interface;
+use neblo_protocol::{client::AnonymitySet, interface};
 
 use super::Service;
 use crate::{
     config::Policy,
     model::{self, PathState, Paths, Peer, Range, Ring, Role, Status, Subgroup, reachability},
-    model::{RelayLimit, RelayLimitReason},
+    model::{MissingConsent, RelayLimit, RelayLimitReason},
     node::{
         context::{
             observers::Evening,
@@ -68,6 +68,8 @@ impl Service {
         });
         let data = self.node.data.clone();
         let disk_trouble = tasks::spawn_blocking(move || data.find_trouble()).await?;
+        let settings = self.read_settings().await;
+        let reachability = net.reachability();
         let mut report = Status {
             privacy: None,
             is_open: self.node.config().secret.is_none(),
@@ -97,6 +99,7 @@ impl Service {
                 && count_nodes(&status) >= self.node.needed_nodes(false),
             computers: ring.as_ref().and_then(|_| self.node.count_computers(&status)),
             allows_weak: self.node.allows_weak(),
+            missing_consent: None,
             trusted_computers: self.node.count_trusted(),
             saved_consents: self.count_saved_consents().await?,
             unconfirmed: self.node.list_unconfirmed(),
@@ -116,12 +119,15 @@ impl Service {
             odds_of_exposure: (self.node.config().paths.policy == Policy::Hardened && status.carriers > 0)
                 .then(|| (100.0 * status.odds_of_exposure(status.carriers.div_ceil(10))).round() as u8),
             connections: net.connected(),
-            reachability: net.reachability(),
+            reach_step: reachability.to_do.clone().map(reachability::classify_advice),
+            reachability,
             router: reachability::describe_router(&facts),
             vpn: facts.vpn.clone(),
             address_uses: facts.addresses.iter().filter_map(reachability::describe_address).collect(),
             decoder_fault: self.publications.find_decoder_fault().map(|fault| fault.to_string()),
             disk_trouble,
+            preferences: self.describe_preferences(&settings).await.ok(),
+            settings_trouble: settings.err().map(|problem| problem.message),
             places: reachability::describe_shortage(&facts),
             ipfs: reachability::describe_ipfs(&facts),
             is_pending: facts.awaits_address,
@@ -137,6 +143,7 @@ impl Service {
             outdated_peers: self.node.handle().list_outdated_peers().iter().map(ToString::to_string).collect(),
             counters: status.counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
         };
+        report.missing_consent = self.find_missing_consent(&report).filter(|_| !is_removed);
         let is_alone = report.ring.as_ref().is_none_or(|ring| ring.successors == 0);
         report.privacy =
             judge_privacy(report.count_people(), status.carriers, &details).filter(|_| !is_removed && !is_alone);
@@ -148,6 +155,18 @@ impl Service {
             report.observers = evening.list_observers();
         }
         Ok(report)
+    }
+
+    /// Returns what still goes on, if too few people are here and the user has not agreed to that.
+    fn find_missing_consent(&self, report: &Status) -> Option<MissingConsent> {
+        let has_company = report.subgroup.as_ref().is_some_and(|subgroup| subgroup.members > 1)
+            || report.computers.as_ref().is_some_and(|computers| computers.here > 1);
+        let people = report.count_people()?;
+        if !has_company || people >= AnonymitySet::LEAST || report.allows_weak == Some(true) {
+            return None;
+        }
+        let (downloads, uploads) = (self.downloads.count_receiving(), self.describe_use().uploads);
+        Some(MissingConsent { people, downloads, uploads, tunnels: self.tunnels.count_tunnels() })
     }
 
     /// Lists the members that carry circuits to this node, or from it to its first relay.

@@ -81,12 +81,33 @@ impl OpenTunnels {
         }
         Ok(by_address.entry(key).or_default().clone())
     }
+
+    /// Lists the last tunnel of each address. Those that the node is opening are missing.
+    fn list_tunnels(&self) -> Vec<(Address, Tunnel)> {
+        let all = self.by_address.lock();
+        all.iter()
+            .filter_map(|((address, _), it)| Some((address.clone(), it.try_lock().ok()?.tunnel.clone()?)))
+            .collect()
+    }
+
+    /// Finds an open tunnel of a link, or else one that has ended.
+    pub(super) fn find_tunnel(&self, link: &ConnectLink) -> Option<Tunnel> {
+        let wanted = Address::new(link.key, Some(link.password));
+        let tunnels = self.list_tunnels().into_iter().filter(|(address, _)| *address == wanted);
+        tunnels.map(|(_, tunnel)| tunnel).max_by_key(Tunnel::is_open)
+    }
 }
 
 impl Tunnels {
     /// Ends all tunnels. Connections through them break at once.
     pub(crate) async fn end_tunnels(&self) {
         self.node.handle().close_connections().await;
+    }
+
+    /// Counts the open tunnels to services of others, and to those of this node.
+    pub(in crate::node) fn count_tunnels(&self) -> usize {
+        let outgoing = self.open.list_tunnels().iter().filter(|(_, tunnel)| tunnel.is_open()).count();
+        outgoing.saturating_add(self.count_incoming_tunnels())
     }
 
     /// Counts exposed addresses and connections.

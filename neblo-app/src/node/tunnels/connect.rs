@@ -91,6 +91,7 @@ impl Tunnels {
                 };
                 if let Err(problem) = tunnels.forward(&link, &choices, local).await {
                     tracing::debug!(target: "neblo", %problem, "a connection to a service failed");
+                    tunnels.kept.record_connection(&link, Some(problem.clone()));
                     // Many connections may fail for one reason, so some reports may be lost.
                     let _full = events.try_send(ConnectEvent::Failed(problem.into()));
                 }
@@ -130,8 +131,12 @@ impl Tunnels {
         local.set_reset_on_close(true);
         let (tunnel, connection) = self.open_connection(link, choices).await?;
         let has_answered = Arc::<AtomicBool>::default();
-        let answered = has_answered.clone();
-        let local = InspectWriter::new(local, move |_: &[u8]| answered.store(true, Ordering::Relaxed));
+        let (answered, kept, link) = (has_answered.clone(), self.kept.clone(), link.clone());
+        let local = InspectWriter::new(local, move |_: &[u8]| {
+            if !answered.swap(true, Ordering::Relaxed) {
+                kept.record_connection(&link, None);
+            }
+        });
         let Err(error) = forward(connection, Box::new(local), &self.rates).await else { return Ok(Ok(())) };
         tracing::debug!(target: "neblo", %error, "a connection to a service broke");
         match error.kind() {
@@ -157,11 +162,11 @@ impl<F: FnMut(&[u8]) + Send> LocalStream for InspectWriter<Box<dyn LocalStream>,
 /// Explains a refused local connection. The system no longer tells whose it is once its program has closed it.
 fn explain_other_user() -> NodeProblem {
     NodeProblem::failed("refused a connection of another user, or of a program that had closed it already")
-        .advise("if you mean to let another user in, add --user and that id")
+        .next(NextStep::AdmitUser)
 }
 
 /// Explains a broken connection. A service that is not running breaks it before it has answered.
-fn explain_break(state: StreamState, has_answered: bool) -> NodeProblem {
+pub(super) fn explain_break(state: StreamState, has_answered: bool) -> NodeProblem {
     let broken = |message| NodeProblem::new(Code::Unreachable, message);
     match state {
         StreamState::Ended => {

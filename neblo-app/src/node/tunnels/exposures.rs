@@ -190,7 +190,7 @@ impl Tunnels {
         drop(offer);
         self.save_exposures().await?;
         guard.keep();
-        let mut listed = self.list_exposures().into_iter().find(|it| it.exposed.to == key).ok_or_else(not_exposed)?;
+        let mut listed = self.probe_exposures().into_iter().find(|it| it.exposed.to == key).ok_or_else(not_exposed)?;
         listed.exposed.warning = self.node.check_anonymity().await?;
         Ok(listed)
     }
@@ -267,8 +267,22 @@ impl Tunnels {
         self.list_exposures().into_iter().map(|listed| listed.exposed).collect()
     }
 
-    /// Lists them with their choices.
-    pub(crate) fn list_exposures(&self) -> Vec<ListedExposure> {
+    pub(super) fn count_incoming_tunnels(&self) -> usize {
+        self.exposures.lock().values().map(|exposed| exposed.server.tunnels()).sum()
+    }
+
+    /// Lists them with their choices, and finds out whether a program listens at each.
+    pub(crate) fn probe_exposures(&self) -> Vec<ListedExposure> {
+        let mut listed = self.list_exposures();
+        for it in &mut listed {
+            let server = self.exposures.lock().get(&it.exposed.to).map(|exposed| exposed.server.clone());
+            it.is_unused = server.is_some_and(|server| server.is_unused());
+        }
+        listed
+    }
+
+    fn list_exposures(&self) -> Vec<ListedExposure> {
+        let removal = self.node.check_membership().err().map(|problem| problem.message);
         let describe = |exposed: &Exposed| {
             let state = exposed.offer.as_ref().map(Offer::state);
             let pause = exposed.exposure.pause.unwrap_or_default();
@@ -278,8 +292,8 @@ impl Tunnels {
             let exposed = model::Exposed {
                 link: link.to_string(),
                 to: exposed.exposure.to.clone(),
-                offered: state == Some(OfferState::Held),
-                reason: self.explain_wait(exposed).or_else(|| match state {
+                offered: state == Some(OfferState::Held) && removal.is_none(),
+                reason: removal.clone().or_else(|| self.explain_wait(exposed)).or_else(|| match state {
                     Some(OfferState::Failed(failure)) => Some(self.explain_unexposed(&failure).message),
                     _ => exposed.server.refusal(),
                 }),
@@ -293,6 +307,7 @@ impl Tunnels {
                 host: service.to_host_name(),
                 pause,
                 allows_weak,
+                is_unused: false,
             }
         };
         self.exposures.lock().values().map(describe).collect()

@@ -22,6 +22,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Connects everybody who has the link to one address.
 pub(super) struct TunnelServer {
     to: Endpoint,
+    tunnels: Arc<AtomicUsize>,
     connections: Arc<AtomicUsize>,
     /// The reason why the address refused the last connection.
     refusal: Mutex<Option<String>>,
@@ -41,6 +42,7 @@ impl TunnelServer {
     pub(super) fn new(to: Endpoint, rates: Rates, clock: Clock) -> Self {
         Self {
             to,
+            tunnels: Arc::default(),
             connections: Arc::default(),
             refusal: Mutex::default(),
             rates,
@@ -52,6 +54,16 @@ impl TunnelServer {
     /// A token that is cancelled when the address is no longer served. Cancelling it ends all its tunnels.
     pub(super) fn stop(&self) -> &CancellationToken {
         &self.stop
+    }
+
+    /// Returns the number of tunnels.
+    pub(super) fn tunnels(&self) -> usize {
+        self.tunnels.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether no program listens at the address.
+    pub(super) fn is_unused(&self) -> bool {
+        self.to.is_unused()
     }
 
     /// Returns the number of connections.
@@ -78,6 +90,7 @@ impl TunnelServer {
 
     /// Forwards the connections of a tunnel until it ends, and counts them.
     async fn serve(self: Arc<Self>, tunnel: net::Connection) {
+        let _counted = Counted::new(&self.tunnels);
         tunnel.set_idle_timeout(IDLE_TIMEOUT);
         let mut forwarding = JoinSet::new();
         while let Some(Ok(stream)) = self.stop.run_until_cancelled(tunnel.accept_stream()).await {
@@ -109,7 +122,7 @@ impl TunnelServer {
     }
 }
 
-/// Counts a connection until it is dropped.
+/// Counts a connection or tunnel until it is dropped.
 pub(super) struct Counted(Arc<AtomicUsize>);
 
 impl Counted {

@@ -19,7 +19,7 @@ const FILE_NAME: &str = "lock";
 pub(crate) enum LockError {
     /// Another node uses it.
     #[error(
-        "the data directory {} is in use by another node{}; stop that one, or give this one another --data-dir",
+        "the data directory {} is in use by another node{}",
         dir.display(), Pid(*pid)
     )]
     DataDirInUse {
@@ -35,7 +35,7 @@ pub(crate) enum LockError {
         dir: PathBuf,
     },
     /// It cannot be created or written.
-    #[error("the data directory {} cannot be used: {source}; choose another with --data-dir, or allow writing to it", dir.display())]
+    #[error("the data directory {} cannot be used: {source}", dir.display())]
     Unusable {
         /// The data directory.
         dir: PathBuf,

@@ -65,7 +65,7 @@ pub(crate) enum StoreError {
     },
     /// The file was written by a later version.
     #[error(
-        "the database {} was written by a later version of this program (schema {found}, known is {known}); update the program, or use another --data-dir",
+        "the database {} was written by a later version of this program (schema {found}, known is {known}); update the program, or use another data directory",
         path.display()
     )]
     Newer {

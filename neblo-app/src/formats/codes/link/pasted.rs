@@ -268,8 +268,8 @@ mod tests {
         };
         says("holiday.mp4", "\"holiday.mp4\" is neither");
         says("", "is neither");
-        says("neblo-join:aeah4", "neblo join");
-        says("neblo-connect:aeah4", "neblo connect");
+        says("neblo-join:aeah4", "an invitation");
+        says("neblo-connect:aeah4", "a service");
         says("neblo:", "0 digits");
         says("neblo:xyz", "'x' at position 1");
         says(&"a5".repeat(31), "62 digits");

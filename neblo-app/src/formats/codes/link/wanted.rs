@@ -7,6 +7,7 @@ use std::{fmt, iter};
 use percent_encoding::percent_decode_str;
 
 use super::{Kind, Link, LinkError, Target, has_root, read, short::Part};
+use crate::formats::names::check_name;
 
 /// Most signs between a link and the next word, as in `(**LINK**).`
 const MAX_CLOSING_SIGNS: usize = 5;
@@ -97,6 +98,13 @@ impl Inside {
             }
         }
         paths
+    }
+
+    /// Guesses the name at the end of the path. Only the folder's list can confirm it.
+    pub(crate) fn guess_name(&self) -> Option<String> {
+        let word = self.path.split_whitespace().next()?.trim_end_matches(|sign: char| !sign.is_alphanumeric());
+        let name = percent_decode_str(word.rsplit('/').next()?).decode_utf8().ok()?;
+        check_name(&name).is_ok().then(|| name.into_owned())
     }
 
     /// The paths that the user may mean. The first is the path as typed, the others are percent-decoded.

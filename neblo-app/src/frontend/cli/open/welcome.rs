@@ -9,13 +9,15 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    formats::codes::circle::Pasted,
     frontend::{
         api::{
             ErrorResponse, PageAddress,
             requests::{get, post},
         },
-        cli::{data_dir::DataDirs, running::commands::Commands},
+        cli::{
+            data_dir::DataDirs,
+            running::commands::{Commands, JoinRequest, JoinRisks},
+        },
     },
     problem::{Code, Problem},
 };
@@ -40,8 +42,7 @@ impl Welcome {
         Router::new()
             .route("/v1/status", get(async || Json(json!({ "is_new": true }))))
             .route("/v1/join", post(join))
-            .route("/v1/join/needs-ipfs", post(needs_ipfs))
-            .route("/v1/join/through-ipfs", post(join_through_ipfs))
+            .route("/v1/join/risks", post(list_risks))
             .route("/v1/new", post(found))
             .with_state(self.clone())
     }
@@ -63,20 +64,13 @@ impl Welcome {
 
 async fn join(
     State(welcome): State<Arc<Welcome>>,
-    Json(code): Json<String>,
+    Json(request): Json<JoinRequest>,
 ) -> Result<Json<PageAddress>, ErrorResponse> {
-    Ok(welcome.answer(welcome.commands.join(&code, false).await?))
+    Ok(welcome.answer(welcome.commands.join(&request).await?))
 }
 
-async fn needs_ipfs(Json(code): Json<String>) -> Result<Json<bool>, ErrorResponse> {
-    Ok(Json(Pasted::parse(&code)?.meets()))
-}
-
-async fn join_through_ipfs(
-    State(welcome): State<Arc<Welcome>>,
-    Json(code): Json<String>,
-) -> Result<Json<PageAddress>, ErrorResponse> {
-    Ok(welcome.answer(welcome.commands.join(&code, true).await?))
+async fn list_risks(Json(request): Json<JoinRequest>) -> Result<Json<JoinRisks>, ErrorResponse> {
+    Ok(Json((&request.parse()?).into()))
 }
 
 async fn found(

@@ -8,7 +8,10 @@ use axum::{Json, Router, extract::State};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::{commands::Commands, leaving::take_all_back};
+use super::{
+    commands::{Commands, JoinRequest, JoinRisks},
+    leaving::take_all_back,
+};
 use crate::{
     config::{Config, Overrides},
     formats::codes::circle::Pasted,
@@ -23,7 +26,9 @@ use crate::{
             data_dir::{DataDirs, is_running, read_network},
         },
     },
-    problem::Problem,
+    model::hints::ApiProblem,
+    node::membership::read_title,
+    problem::{NodeProblem, Problem},
     tasks,
 };
 
@@ -52,10 +57,18 @@ pub(super) struct PageCalls {
 /// The program around a node.
 #[derive(Serialize)]
 struct Program {
-    /// The user's other networks, each with whether its node runs.
-    others: Vec<(String, bool)>,
+    others: Vec<OtherNetwork>,
     starts_with_computer: bool,
-    problem: Option<Problem>,
+    problem: Option<ApiProblem>,
+}
+
+/// Another network of the same user.
+#[derive(Serialize)]
+struct OtherNetwork {
+    network: String,
+    /// The name of a circle, as its founder typed it.
+    title: Option<String>,
+    is_running: bool,
 }
 
 impl PageCalls {
@@ -71,9 +84,8 @@ impl PageCalls {
             .route("/v1/program", get(describe))
             .route("/v1/autostart", post(set_autostart))
             .route("/v1/restart", post(restart))
-            .route("/v1/join", post(join_without_ipfs))
-            .route("/v1/join/needs-ipfs", post(needs_ipfs))
-            .route("/v1/join/through-ipfs", post(join_through_ipfs))
+            .route("/v1/join", post(join))
+            .route("/v1/join/risks", post(list_risks))
             .route("/v1/new", post(found))
             .route("/v1/switch", post(switch))
             .route("/v1/visit", post(visit))
@@ -115,9 +127,15 @@ async fn describe(State(calls): State<Arc<PageCalls>>) -> Answer<Program> {
     let describing = tasks::spawn_blocking(move || {
         let others = calls.data_dirs.list_used().into_iter().filter(|dir| *dir != calls.data_dir);
         Program {
-            others: others.map(|dir| (read_network(&dir), is_running(&dir))).collect(),
+            others: others
+                .map(|dir| OtherNetwork {
+                    network: read_network(&dir),
+                    title: read_title(&dir),
+                    is_running: is_running(&dir),
+                })
+                .collect(),
             starts_with_computer: calls.find_autostart().is_ok_and(|autostart| autostart.is_on()),
-            problem: calls.problem.lock().clone(),
+            problem: calls.problem.lock().clone().map(|problem| NodeProblem::from(problem).into()),
         }
     });
     Ok(Json(describing.await.map_err(Problem::from)?))
@@ -135,38 +153,24 @@ async fn restart(State(calls): State<Arc<PageCalls>>) -> Answer<()> {
     Ok(Json(calls.stop_for(AfterStop::Restart).await?))
 }
 
-/// Returns whether the page must ask its user about IPFS. A text for this node's own circle leaves that setting alone.
-async fn needs_ipfs(State(calls): State<Arc<PageCalls>>, Json(text): Json<String>) -> Answer<bool> {
-    let pasted = Pasted::parse(&text)?;
-    Ok(Json(pasted.meets() && pasted.network() != read_network(&calls.data_dir)))
-}
-
-async fn join_without_ipfs(
-    State(calls): State<Arc<PageCalls>>,
-    Json(text): Json<String>,
-) -> Answer<Option<PageAddress>> {
-    join(&calls, text, false).await
-}
-
-async fn join_through_ipfs(
-    State(calls): State<Arc<PageCalls>>,
-    Json(text): Json<String>,
-) -> Answer<Option<PageAddress>> {
-    join(&calls, text, true).await
+/// A text for this node's own network changes none of them.
+async fn list_risks(State(calls): State<Arc<PageCalls>>, Json(request): Json<JoinRequest>) -> Answer<JoinRisks> {
+    let pasted = request.parse()?;
+    Ok(Json(if pasted.network() == read_network(&calls.data_dir) { JoinRisks::default() } else { (&pasted).into() }))
 }
 
 /// Returns no address if this node takes the code. It restarts then. After a friend's new address, the page stays.
-async fn join(calls: &PageCalls, text: String, agrees_to_ipfs: bool) -> Answer<Option<PageAddress>> {
-    let pasted = Pasted::parse(&text)?;
+async fn join(State(calls): State<Arc<PageCalls>>, Json(request): Json<JoinRequest>) -> Answer<Option<PageAddress>> {
+    let pasted = request.parse()?;
     if pasted.network() != read_network(&calls.data_dir) {
-        return Ok(Json(Some(calls.prepare_commands()?.join(&text, agrees_to_ipfs).await?)));
+        return Ok(Json(Some(calls.prepare_commands()?.join(&request).await?)));
     }
     let client = Client::new(&calls.data_dir);
     let (network, is_code) = match &pasted {
         Pasted::Invitation(code) => (&code.network, true),
         Pasted::Recovery(text) => (text.network(), false),
         Pasted::Addresses(_) => {
-            client.post::<AcceptedAddresses>("/v1/addresses/accept", &AddressRequest { text }).await?;
+            client.post::<AcceptedAddresses>("/v1/addresses/accept", &AddressRequest { text: request.text }).await?;
             return Ok(Json(Some(PageAddress { address: "#friends".to_owned() })));
         }
     };

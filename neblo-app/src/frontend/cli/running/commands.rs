@@ -5,13 +5,17 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use neblo_platform::process::prepare_independent;
+use serde::{Deserialize, Serialize};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     process::{Child, Command},
 };
 
 use crate::{
-    formats::{codes::circle::Pasted, network::shorten_title},
+    formats::{
+        codes::circle::{Expected, Pasted},
+        network::shorten_title,
+    },
     frontend::{
         api::PageAddress,
         cli::{data_dir::DataDirs, service_run::UNDER_LAUNCHD, supervisor::DETACHED},
@@ -21,6 +25,35 @@ use crate::{
 };
 
 const DATA_DIR: &str = "NEBLO_DATA_DIR";
+
+/// A code, message or recovery text from a field of the page.
+#[derive(Deserialize)]
+pub(in crate::frontend::cli) struct JoinRequest {
+    pub(super) text: String,
+    expected: Expected,
+    /// Whether the user has accepted its [`JoinRisks`].
+    #[serde(default)]
+    accepts_risks: bool,
+}
+
+/// The page asks about these before it joins.
+#[derive(Default, Serialize)]
+pub(in crate::frontend::cli) struct JoinRisks {
+    meets_through_ipfs: bool,
+    is_open: bool,
+}
+
+impl From<&Pasted> for JoinRisks {
+    fn from(pasted: &Pasted) -> Self {
+        Self { meets_through_ipfs: pasted.meets(), is_open: pasted.is_open() }
+    }
+}
+
+impl JoinRequest {
+    pub(in crate::frontend::cli) fn parse(&self) -> Result<Pasted, Problem> {
+        Pasted::parse_expecting(&self.text, self.expected)
+    }
+}
 
 #[derive(Debug)]
 pub(in crate::frontend::cli) struct Commands {
@@ -33,19 +66,18 @@ impl Commands {
         Self { named: if let DataDirs::Named(dir) = data_dirs { Some(dir.clone()) } else { None } }
     }
 
-    pub(in crate::frontend::cli) async fn join(
-        &self,
-        text: &str,
-        agrees_to_ipfs: bool,
-    ) -> Result<PageAddress, Problem> {
-        let pasted = Pasted::parse(text)?;
+    pub(in crate::frontend::cli) async fn join(&self, request: &JoinRequest) -> Result<PageAddress, Problem> {
+        let pasted = request.parse()?;
         let command = if matches!(pasted, Pasted::Recovery(_)) { "recover" } else { "join" };
         // Other users could read the code in a command line.
         let mut args = vec![command, "-", "--background"];
-        if agrees_to_ipfs {
+        if request.accepts_risks && pasted.meets() {
             args.push("--meet-through-ipfs");
         }
-        self.run(&args, text).await?;
+        if request.accepts_risks && pasted.is_open() {
+            args.push("--open");
+        }
+        self.run(&args, &request.text).await?;
         self.open(pasted.network()).await
     }
 

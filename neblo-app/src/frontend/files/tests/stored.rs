@@ -195,7 +195,8 @@ async fn start_friends(net: &Testnet, archive: &Archive, ann: &Files) -> Vec<Fil
         };
         let options = Options::from_code(archive.path(&format!("friend-{number}")), &code).unwrap();
         // The kit has given Ann another address than that in the old code.
-        friends.push(join(&archive.add_machine(net), options.with_peers(ann.addresses())).await);
+        friends
+            .push(join(&archive.add_machine(net), options.with_open_network(true).with_peers(ann.addresses())).await);
     }
     for friend in &friends {
         net.wait_until(async || get(friend, "/v1/status").await["ready"] == true).await;

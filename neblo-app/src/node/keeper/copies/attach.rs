@@ -23,7 +23,7 @@ pub(super) fn describe_trouble(error: &io::Error) -> KeeperTrouble {
         io::ErrorKind::ReadOnlyFilesystem => KeeperTrouble::Failed { reason: "its disk is read-only".to_owned() },
         io::ErrorKind::PermissionDenied => KeeperTrouble::Failed {
             reason: format!(
-                "it cannot use its folder: {error}; if neblo ran as root before, take the folder back with chown"
+                "it cannot use its folder: {error}; if NEBLO ran as root before, take the folder back with chown"
             ),
         },
         _ => KeeperTrouble::Failed { reason: format!("it cannot use its folder: {error}") },
@@ -109,6 +109,7 @@ impl Copies {
 
     fn attach(&self, folder: &KeptFolder) -> io::Result<()> {
         let is_exposed = make_folder_private(&folder.0).is_err();
+        let disk_size = fs4::total_space(&folder.0).ok().filter(|size| *size > 0);
         let (keys, is_clean) = (folder.list_keys()?, self.place().is_clean);
         let mut copies = BTreeMap::from_iter(self.ledger().copies.iter().map(|(id, it)| (*id, KeptCopy::clone(it))));
         let (mut strays, mut unrestored, mut recorded) = (BTreeMap::new(), Vec::new(), BTreeSet::new());
@@ -174,6 +175,7 @@ impl Copies {
         {
             let mut place = self.place();
             (place.attached, place.is_exposed, place.is_clean) = (Some(folder.clone()), is_exposed, false);
+            place.disk_size = disk_size;
             (place.untidy, place.generation) = (untidy, place.generation.wrapping_add(1));
             place.unrestored.extend(unrestored);
             place.tidy_trouble = None;

@@ -2,15 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::is_follow_link;
-use crate::{
-    formats::codes::{
-        follow::FollowLink,
-        link::{Inside, Kind, Link, Target, Wanted, has_root},
-    },
-    frontend::cli::input::explain_target,
-    problem::Problem,
-};
+use super::{Inside, Kind, Link, Target, Wanted, has_root};
+use crate::{formats::codes::follow::FollowLink, problem::NodeProblem};
 
 /// Most lines of one link. The longest link has 2,048 characters, and mail programs wrap at about 70.
 const MAX_LINES: usize = 32;
@@ -18,20 +11,20 @@ const MAX_LINES: usize = 32;
 const START_LEN: usize = 20;
 
 /// Returns the `neblo-follow:` links, and all others.
-pub(super) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>), Problem> {
+pub(crate) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>), NodeProblem> {
     let lines: Vec<_> = lines.iter().flat_map(|line| line.split_terminator('\r')).flat_map(split_line).collect();
     let (mut followed, mut found, mut rest) = (Vec::new(), Vec::new(), &lines[..]);
     while let Some(line) = rest.first() {
         // A link ends at the latest where the next one begins.
-        let is_next = |line: &String| is_follow_link(line) || line.to_lowercase().contains("neblo:");
+        let is_next = |line: &String| FollowLink::is_meant(line) || line.to_lowercase().contains("neblo:");
         let count = 1 + rest.iter().take(MAX_LINES).skip(1).take_while(|line| !is_next(line)).count();
         let readings = (1..=count).filter_map(|count| Some((count, rest.get(..count)?.join("\n"))));
-        let used = if is_follow_link(line) {
+        let used = if FollowLink::is_meant(line) {
             let (count, link) = choose(readings.map(|(count, text)| (count, text.parse::<FollowLink>())), |_| true)?;
             followed.push(link.to_string());
             count
         } else if begins_link(line, rest.get(1)) {
-            let readings = readings.map(|(count, text)| (count, Wanted::read(&text).map_err(explain_target)));
+            let readings = readings.map(|(count, text)| (count, Wanted::read(&text)));
             let (count, wanted) = choose(readings, |wanted| !is_root(wanted))?;
             found.push(wanted);
             count
@@ -41,13 +34,13 @@ pub(super) fn find_links(lines: &[String]) -> Result<(Vec<String>, Vec<Wanted>),
         rest = rest.get(used..).unwrap_or_default();
     }
     if let Some(first) = lines.first().filter(|_| followed.is_empty() && found.is_empty()) {
-        found.push(Wanted::read(first).map_err(explain_target)?);
+        found.push(Wanted::read(first)?);
     }
     Ok((followed, remove_repeats(found)))
 }
 
 /// Returns what a folder's link means if a mail program has moved its path to the next line. Only the folder's list can confirm that.
-pub(super) fn guess_wrapped_path(lines: &[String], wanted: &Wanted) -> Option<Wanted> {
+pub(crate) fn guess_wrapped_path(lines: &[String], wanted: &Wanted) -> Option<Wanted> {
     let Wanted::Whole(Target::Link(folder @ Link { kind: Kind::Collection, .. })) = wanted else { return None };
     let link = folder.short().to_string();
     let at = lines.iter().position(|line| line.trim_end().ends_with(&link))?;
@@ -88,19 +81,19 @@ fn begins_link(line: &str, next: Option<&String>) -> bool {
 
 /// Chooses the shortest reading that `is_whole`, or else the shortest valid one.
 fn choose<T>(
-    readings: impl Iterator<Item = (usize, Result<T, Problem>)>,
+    readings: impl Iterator<Item = (usize, Result<T, impl Into<NodeProblem>>)>,
     is_whole: impl Fn(&T) -> bool,
-) -> Result<(usize, T), Problem> {
-    let mut best: Option<Result<(usize, T), Problem>> = None;
+) -> Result<(usize, T), NodeProblem> {
+    let mut best: Option<Result<(usize, T), NodeProblem>> = None;
     for (count, reading) in readings {
         match reading {
             Ok(link) if is_whole(&link) => return Ok((count, link)),
             Ok(link) if !matches!(best, Some(Ok(_))) => best = Some(Ok((count, link))),
-            Err(problem) if best.is_none() => best = Some(Err(problem)),
+            Err(problem) if best.is_none() => best = Some(Err(problem.into())),
             _ => {}
         }
     }
-    best.unwrap_or_else(|| Err(Problem::usage("there is no link")))
+    best.unwrap_or_else(|| Err(NodeProblem::usage("there is no link")))
 }
 
 fn is_root(wanted: &Wanted) -> bool {
