@@ -281,6 +281,7 @@ test('a removal warns until a friend has heard of it, and the removed page offer
   await see(page, 'Your invitation has been taken back');
   await click(page, 'Get: later.txt');
   await see(findRow(page, 'later.txt'), /taken back.*Ask a friend for a new code/);
+  await takeScreenshot(page, 'removed');
   await go(page, 'Friends');
   await see(page, 'Who is here');
   assert.equal(await page.getByRole('button', { name: 'Invite a friend' }).count(), 0);
@@ -290,12 +291,12 @@ test('a removal warns until a friend has heard of it, and the removed page offer
   await click(page, 'Use a new code');
   await waitInPage(page, () => document.activeElement.name === 'join' && document.activeElement.getBoundingClientRect().bottom < innerHeight);
   // No poll sees this restart.
-  await page.route('**/v1/status', () => {});
+  const back = Promise.withResolvers();
+  await page.route('**/v1/status', route => back.promise.then(() => route.continue()));
   await page.keyboard.insertText(await ann.run('invite'));
   await page.keyboard.press('Enter');
   await waitUntil('she is back', async () => (await eve.ask('status').catch(() => []))[0]?.ready);
-  await page.unrouteAll({ behavior: 'ignoreErrors' });
-  await page.evaluate(() => (location.hash = '#friends'));
+  back.resolve();
   await see(page, 'Connected.');
   await stopWhile([eve], () => see(page, 'NEBLO is not running'));
   await page.close();

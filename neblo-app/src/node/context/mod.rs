@@ -185,12 +185,15 @@ impl Context {
 
     /// Fails if this node's invitation has been taken back. Waiting does not help then.
     pub(super) fn check_membership(&self) -> Result<(), NodeProblem> {
-        if matches!(self.watcher.get().state, State::Removed) { Err(membership::explain_removal()) } else { Ok(()) }
+        match self.watcher.get().state {
+            State::Removed | State::CodeRefused => Err(membership::explain_removal()),
+            _ => Ok(()),
+        }
     }
 
     /// Explains what cuts this node off, if it knows that.
     pub(super) fn diagnose(&self) -> Option<NodeProblem> {
-        diagnosis::diagnose(&self.net, &self.data, &self.config)
+        self.check_membership().err().or_else(|| diagnosis::diagnose(&self.net, &self.data, &self.config))
     }
 
     /// Replaces a `problem` by its cause, if something cuts this node off. `what` is the command, as in "cannot search".
