@@ -23,6 +23,7 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             }
             NextStep::WaitForFriends => "check the network connection, and wait until a friend is back".into(),
             NextStep::RestoreIdentity => "restore the file `identity` from a backup, or join with a new code".into(),
+            NextStep::AskForNewCode => "ask for a new code, and join with it".into(),
             NextStep::UseNetwork { network } => format!("start a node in the network {network}"),
             NextStep::CopyWholeLink => "pass the whole link, as `Files::publish` or `Files::search` returned it".into(),
             NextStep::GetNewVersion { link } => format!("call `Files::get` with {link}"),
@@ -36,6 +37,7 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             NextStep::UseNewPath { .. } => "call `Files::get` with the folder's new path".into(),
             NextStep::CancelFirst { id } => format!("wait for it, or call `Service::cancel_transfer({id})`"),
             NextStep::FreeDiskLimit => "wait for other downloads, or raise limits.disk in neblo.toml".into(),
+            NextStep::PublishUncleaned => "to share such files as they are, use `Options::with_cleaning`".into(),
             NextStep::PublishCopy { first, .. } => return first.clone(),
             _ => return None,
         })

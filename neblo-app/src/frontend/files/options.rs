@@ -51,6 +51,8 @@ pub struct Options {
     allow_open: bool,
     allow_weak: bool,
     ask_leaders: bool,
+    cleans: bool,
+    tells_dates: bool,
     deadline: Duration,
     randomness: Randomness,
 }
@@ -67,6 +69,8 @@ impl Options {
             allow_open: false,
             allow_weak: false,
             ask_leaders: false,
+            cleans: true,
+            tells_dates: false,
             deadline: DEADLINE,
             randomness: Randomness::System,
         }
@@ -117,6 +121,20 @@ impl Options {
     #[must_use]
     pub fn with_asking_leaders(mut self, allow: bool) -> Self {
         self.ask_leaders = allow;
+        self
+    }
+
+    /// Sets whether published photos, films and documents lose their places, names and cameras. Default: yes.
+    #[must_use]
+    pub fn with_cleaning(mut self, cleans: bool) -> Self {
+        self.cleans = cleans;
+        self
+    }
+
+    /// Lets others learn on which days published files were last changed. Default: no.
+    #[must_use]
+    pub fn with_dates(mut self, tells: bool) -> Self {
+        self.tells_dates = tells;
         self
     }
 
@@ -171,6 +189,11 @@ impl Options {
         let data = std::path::absolute(&self.data)
             .map_err(|error| Problem::usage(format!("{}: {error}", self.data.display())))?;
         if let Some(code) = &self.code {
+            let joined = Config { secret: code.network.secret, ..Config::default() };
+            if !self.allow_open && would_enter_open_network(&data, &joined, clock.clone())? {
+                return Err(Problem::usage("this code is for an open network, which anybody can join")
+                    .hint("if you want that, use `Options::from_code` and `Options::with_open_network`"));
+            }
             let accepted = prepare_to_accept(&data, &code.network.name, code.network.secret, &self.randomness)
                 .and_then(|builder| Ok(builder.accept(code)?));
             drop(accepted.map_err(hints::word)?);
@@ -201,7 +224,15 @@ impl Options {
         let _joining = node.join(Output::discard());
         let handle = node.handle().clone().with_weak_anonymity(self.allow_weak).with_deadline(self.deadline);
         let handle = handle.with_asking_leaders(self.ask_leaders);
-        Ok(Files { node, handle, allow_weak: self.allow_weak, ask_leaders: self.ask_leaders, deadline: self.deadline })
+        Ok(Files {
+            node,
+            handle,
+            allow_weak: self.allow_weak,
+            ask_leaders: self.ask_leaders,
+            cleans: self.cleans,
+            tells_dates: self.tells_dates,
+            deadline: self.deadline,
+        })
     }
 }
 

@@ -5,6 +5,7 @@
 mod catalogue;
 mod choices;
 mod circles;
+mod cleaning;
 mod endings;
 mod fetched;
 mod following;
