@@ -215,12 +215,19 @@ test('without consent, the page asks for it, and says what goes on', async conte
   context.after(() => server.close());
   await once(server, 'listening');
   await ann.run('publish', ann.write('note.txt', 'a note'), ann.write('film.bin', randomBytes(8 << 20)));
+  ann.write('Drawer/a.txt', 'a');
+  await ann.run('publish', 'Drawer');
   const link = await ann.run('expose', String(server.address().port));
   await go(member, 'Settings');
   await submit(member, 'No limit for getting', '100 kB/s');
   await stopWhile([eve], async () => {
     await see(member, 'NEBLO begins nothing new');
     await go(member, 'Look around');
+    // The node answers like this for a folder that is too large for the catalogue.
+    await member.route('**/v1/folder/known', route => route.fulfill({ json: { files: [], is_whole: false } }));
+    await click(member, /^Drawer/);
+    await see(member, 'asks what is inside only if you trust them');
+    await member.goBack();
     await click(member, /^note/);
     await see(member.getByRole('dialog'), 'unless you trust them');
     await takeScreenshot(member, 'viewer-consent');

@@ -184,6 +184,7 @@ export const texts = {
     notKept: 'Comes while the computer that shares it is on',
     getAll: 'Get all',
     field: 'Search in this folder',
+    needsTrust: 'With so few here, NEBLO asks what is inside only if you trust them. Some files may be missing.',
     opening: 'Asking what is inside…',
     away: 'The computer that shares it does not answer, so some files may be missing here. NEBLO keeps asking.',
     empty: 'This folder is empty',

@@ -114,7 +114,7 @@ export function folderView(place) {
       icon('search'), h('input', { type: 'search', value: open.typed, oninput, placeholder: words.field, 'aria-label': words.field, autocomplete: 'off' })),
     toolbar(list),
     showProblem(open.problem),
-    !open.isWhole && !open.problem && h('p.note', { role: 'status' }, open.trouble ? words.away : words.opening),
+    !open.isWhole && !open.problem && h('p.note', { role: 'status' }, state.status.missing_consent ? words.needsTrust : open.trouble ? words.away : words.opening),
     items,
     open.isWhole && count === 0 && empty('folder', open.files.length ? texts.look.noMatch : words.empty, ''),
   ];
