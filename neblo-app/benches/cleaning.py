@@ -6,7 +6,6 @@ It fails if NEBLO takes more than half of exiftool's time, or a second for one m
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -46,12 +45,12 @@ def write_photo(folder: Path, photo: bytes, number: int) -> None:
 
 
 @contextmanager
-def start_circle() -> Iterator[Path]:
-    """Yields the data directory of one of five members."""
-    command = [OPTIONS.program, "demo", "--circle", "--json", "--nodes", "5"]
+def start_circle() -> Iterator[list[Path]]:
+    """Yields the data directory of one member for each run. Four others stay online."""
+    command = [OPTIONS.program, "demo", "--circle", "--json", "--nodes", str(4 + OPTIONS.runs)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as demo:
         try:
-            yield Path(json.loads(demo.stdout.readline())["members"][1]["data_dir"])
+            yield [Path(member["data_dir"]) for member in json.loads(demo.stdout.readline())["members"][4:]]
         finally:
             demo.terminate()
 
@@ -60,30 +59,31 @@ def measure_disk(folder: Path) -> int:
     return sum(file.stat().st_blocks * 512 for file in folder.rglob("*") if file.is_file())
 
 
-def measure(folder: Path, photo: bytes) -> tuple[float, float, float, float]:
+def measure(folder: Path, photo: bytes, data: Path) -> tuple[float, float, float, float]:
     """Returns the seconds of exiftool, of NEBLO and of one more photo, and NEBLO's room as a share of the photos'."""
     folder.mkdir()
     for number in range(OPTIONS.photos):
         write_photo(folder, photo, number)
-    with start_circle() as data:
-        publish = [OPTIONS.program, "publish", folder, "--data-dir", data]
-        before = measure_disk(data)
-        whole = time_command(*publish)
-        room = (measure_disk(data) - before) / measure_disk(folder)
-        write_photo(folder, photo, OPTIONS.photos)
-        one_more = time_command(*publish)
+    publish = [OPTIONS.program, "publish", folder, "--data-dir", data]
+    before = measure_disk(data)
+    whole = time_command(*publish)
+    room = (measure_disk(data) - before) / measure_disk(folder)
+    write_photo(folder, photo, OPTIONS.photos)
+    one_more = time_command(*publish)
+    # The node would go on making thumbnails beside exiftool.
+    time_command(OPTIONS.program, "stop", "--data-dir", data)
     (folder / f"{OPTIONS.photos:05}.jpg").unlink()
-    exiftool = time_command("exiftool", "-all=", folder)
-    shutil.rmtree(folder)
-    return exiftool, whole, one_more, room
+    return time_command("exiftool", "-all=", folder), whole, one_more, room
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as scratch:
+    # All files stay until the end, because ext4 creates files slowly after many were deleted.
+    with tempfile.TemporaryDirectory() as scratch, start_circle() as members:
         photo = draw_photo(Path(scratch, "photo.jpg"))
-        runs = [measure(Path(scratch, "photos"), photo) for _ in range(OPTIONS.runs)]
+        runs = [measure(Path(scratch, f"photos {run}"), photo, data) for run, data in enumerate(members)]
     exiftool, whole, one_more, room = map(median, zip(*runs, strict=True))
     print(f"{OPTIONS.photos} photos of {len(photo) / 1e6:.1f} MB, the median of {OPTIONS.runs} runs")
+    print("each run, exiftool and NEBLO:", ", ".join(f"{run[0]:.2f} and {run[1]:.2f} s" for run in runs))
     print(f"exiftool -all=  {exiftool:6.2f} s")
     print(f"neblo publish   {whole:6.2f} s, {whole / exiftool:.2f} of that, in {room:.1%} more room")
     print(f"one more photo  {one_more:6.2f} s")

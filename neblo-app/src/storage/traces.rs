@@ -82,7 +82,7 @@ pub(crate) fn find_time_taken(path: &Path) -> Option<i64> {
 pub(crate) fn describe_refused(refused: &Refused) -> impl Iterator<Item = String> {
     refused.iter().map(|(why, names)| {
         let names = names.join(", ").replace(is_deceptive, "\u{fffd}");
-        format!("held back, since NEBLO cannot clean them: {names} ({why})")
+        format!("held back, since they may reveal something and NEBLO cannot clean them: {names} ({why})")
     })
 }
 

@@ -49,7 +49,7 @@ fn a_fault_of_the_decoder_is_reported_and_heals() {
         fs::rename(next, &program).unwrap();
         fs::create_dir(net.path(name)).unwrap();
         fs::write(net.path(name).join(format!("{name}.heic")), PHOTO).unwrap();
-        node.publish(&net.path(name), &[]);
+        node.publish(&net.path(name), &["--keep-time"]);
     };
 
     publish_with_decoder("refused", "exit 71");

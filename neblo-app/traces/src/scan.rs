@@ -68,7 +68,6 @@ impl Scan {
 
     fn scrub(&mut self, from: &mut dyn Source, to: &mut Output<'_>) -> io::Result<()> {
         let scrub = match Kind::detect(&from.read_at(0, START)?) {
-            Kind::Jpeg => picture::jpeg::scrub,
             Kind::Png => picture::png::scrub,
             Kind::WebP => picture::webp::scrub,
             Kind::Gif => picture::gif::scrub,
@@ -84,6 +83,7 @@ impl Scan {
             Kind::Html => document::html::scrub,
             Kind::XmlDocument => document::office::scrub_flat,
             Kind::Ole => document::ole::scrub,
+            Kind::Jpeg => return picture::jpeg::scrub(self.read_whole(from)?, to, self),
             Kind::Mp4 => return media::mp4::scrub(from, to, self),
             Kind::Sound => return media::sound::scrub(from, to, self),
             Kind::Ogg => return media::ogg::scrub(from, to, self),
@@ -114,12 +114,18 @@ impl Scan {
                 return Err(refuse(why));
             }
         };
+        let bytes = self.read_whole(from)?;
+        let size = bytes.len() as u64;
+        let cleaned = scrub(bytes, self)?;
+        if self.is_cleaning || self.is_embedded() { to.replace(from, 0..size, &cleaned) } else { Ok(()) }
+    }
+
+    fn read_whole(&mut self, from: &mut dyn Source) -> io::Result<Vec<u8>> {
         let size = from.measure()?;
         if size > MAX_BYTES {
             self.search_ends(from)?;
         }
-        let cleaned = scrub(from.read_at(0, size)?, self)?;
-        if self.is_cleaning || self.is_embedded() { to.replace(from, 0..size, &cleaned) } else { Ok(()) }
+        from.read_at(0, size)
     }
 
     /// Searches a file that is not read where most formats have their metadata.

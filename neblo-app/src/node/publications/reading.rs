@@ -1,12 +1,11 @@
 //! Cleans and hashes the files of a source, several at once. All functions block on the disk.
 
 use std::collections::BTreeMap;
-use std::num::NonZero;
 use std::ops::ControlFlow;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 
-use neblo_platform::file_id::identify;
+use neblo_platform::{file_id::identify, memory::measure_memory};
 
 use super::scan::{Scan, ScannedFile};
 use crate::storage::{
@@ -15,12 +14,18 @@ use crate::storage::{
     traces::{self, Cleaner, Cleaning},
 };
 
-/// Most threads that read ahead. More would only wait for the disk.
+/// Most threads that read ahead. They help on few cores too, because each waits while the disk syncs.
 const MAX_THREADS: usize = 4;
+/// Memory of the computer for each of them. A small archive may unpack to a few hundred megabytes.
+const MEMORY_FOR_THREAD: u64 = 1 << 30;
 /// Files that each of them may be ahead.
 const AHEAD: usize = 16;
 /// Longer files are read one after the other. Cleaning may hold several times their size in memory, and each reports its own progress.
 const MAX_READ_AHEAD: u64 = 16 << 20;
+
+/// Progress is reported after so many bytes. Each file counts as at least `LEAST_WORK` of them.
+const REPORT_EVERY: u64 = 16 << 20;
+const LEAST_WORK: u64 = 64 << 10;
 
 /// Gets the bytes that were read, and may stop the work.
 type Progress<'a> = &'a mut dyn FnMut(u64) -> ControlFlow<()>;
@@ -103,7 +108,7 @@ impl<'a> Reader<'a> {
 
     /// Lets `work` take the readings of a folder's files, in the order of their names.
     pub(super) fn read_folder<T>(&self, scan: &Scan, work: impl FnOnce(Readings<'_>) -> T) -> T {
-        let threads = thread::available_parallelism().map_or(1, NonZero::get).min(MAX_THREADS);
+        let threads = count_threads();
         thread::scope(|scope| {
             let mut queues = Vec::new();
             for first in 0..threads {
@@ -117,9 +122,14 @@ impl<'a> Reader<'a> {
                     }
                 });
             }
-            work(Readings { reader: self, files: Box::new(scan.files()), queues, done: 0 })
+            work(Readings { reader: self, files: Box::new(scan.files()), queues, done: 0, unreported: REPORT_EVERY })
         })
     }
+}
+
+fn count_threads() -> usize {
+    let affordable = measure_memory().and_then(|bytes| usize::try_from(bytes / MEMORY_FOR_THREAD).ok());
+    affordable.unwrap_or(MAX_THREADS).clamp(1, MAX_THREADS)
 }
 
 fn is_read_ahead(file: &ScannedFile<'_>) -> bool {
@@ -134,6 +144,7 @@ pub(super) struct Readings<'a> {
     queues: Vec<Receiver<Result<Reading, ContentError>>>,
     /// Bytes of the files that were taken.
     done: u64,
+    unreported: u64,
 }
 
 impl<'a> Readings<'a> {
@@ -148,8 +159,12 @@ impl<'a> Readings<'a> {
             self.reader.read(file, &mut |read| progress(before.saturating_add(read.min(len))))
         };
         self.done = before.saturating_add(len);
-        if progress(self.done).is_break() {
-            return Err(ContentError::Cancelled);
+        self.unreported = self.unreported.saturating_add(len.max(LEAST_WORK));
+        if self.unreported >= REPORT_EVERY {
+            self.unreported = 0;
+            if progress(self.done).is_break() {
+                return Err(ContentError::Cancelled);
+            }
         }
         Ok((file, reading?))
     }

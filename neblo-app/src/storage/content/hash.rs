@@ -106,7 +106,9 @@ impl Outboards {
         }
         let mut beginning = Vec::new();
         file.by_ref().take(secret::SEARCH_LEN as u64).read_to_end(&mut beginning).map_err(failed)?;
-        let secret = secret::find_secret(path, &beginning);
+        // Cleaning leaves no text in a JPEG.
+        let text = if beginning.starts_with(b"\xff\xd8\xff") { &[] } else { beginning.as_slice() };
+        let secret = secret::find_secret(path, text);
         file.rewind().map_err(failed)?;
         let root = match len > IN_MEMORY {
             true => save_tree(path, &mut file, len, self, progress)?,

@@ -3,7 +3,7 @@
 //! Libraries stop at the first scan. Metadata also lie between scans, and phones put films and more pictures after the end mark.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Cursor, Write};
 use std::ops::Range;
 
 use memchr::{memchr_iter, memmem};
@@ -12,6 +12,7 @@ use super::icc;
 use crate::bytes::{Fields, decode_utf16};
 use crate::error::{DAMAGED, require};
 use crate::metadata::{self, exif, iptc, makers, properties};
+use crate::output::Output;
 use crate::scan::Scan;
 use crate::traces::Field;
 
@@ -63,8 +64,10 @@ fn scrub_profile(bytes: &mut [u8], mut bodies: Vec<Range<usize>>) {
     icc::scrub_pieces(bytes, &bodies);
 }
 
-pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
+pub(crate) fn scrub(bytes: Vec<u8>, to: &mut Output<'_>, scan: &mut Scan) -> io::Result<()> {
+    // It lacks the pixels of each scan. `scans` has their place in it, and their range in the original.
     let (mut cleaned, mut profile) = (vec![0xff, START], Vec::new());
+    let mut scans = Vec::new();
     let mut pieces = BTreeMap::<&[u8], Vec<(usize, &[u8])>>::new();
     let (mut at, mut has_scan, mut has_exif, mut is_broken) = (2, false, false, false);
     while let Some(start) = find_marker(&bytes, at) {
@@ -105,7 +108,7 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
         }
         if marker == SCAN {
             let end = find_marker(&bytes, at).unwrap_or(bytes.len());
-            cleaned.extend(if scan.is_cleaning { &bytes[at..end] } else { &[] });
+            scans.extend(scan.is_cleaning.then_some((cleaned.len(), at..end)));
             (at, has_scan) = (end, true);
         }
     }
@@ -116,7 +119,29 @@ pub(crate) fn scrub(bytes: Vec<u8>, scan: &mut Scan) -> io::Result<Vec<u8>> {
     note_trailer(bytes.skip(at), scan);
     require(has_scan && !is_broken, DAMAGED)?;
     scrub_profile(&mut cleaned, profile);
-    Ok(cleaned)
+    let mut original = Cursor::new(&bytes[..]);
+    if is_unchanged(&bytes, &cleaned, &scans) {
+        return to.keep(&mut original, 0..bytes.len() as u64);
+    }
+    let mut written = 0;
+    for (place, pixels) in scans {
+        to.write_all(&cleaned[written..place])?;
+        to.keep(&mut original, pixels.start as u64..pixels.end as u64)?;
+        written = place;
+    }
+    to.write_all(&cleaned[written..])
+}
+
+/// Whether the original has just these segments around its scans.
+fn is_unchanged(original: &[u8], segments: &[u8], scans: &[(usize, Range<usize>)]) -> bool {
+    let (mut in_original, mut in_segments) = (0, 0);
+    for (place, pixels) in scans {
+        if original[in_original..pixels.start] != segments[in_segments..*place] {
+            return false;
+        }
+        (in_original, in_segments) = (pixels.end, *place);
+    }
+    original[in_original..] == segments[in_segments..]
 }
 
 fn note_segment(body: &[u8], scan: &mut Scan) {

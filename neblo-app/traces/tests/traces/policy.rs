@@ -91,6 +91,7 @@ fn the_patch_of_a_photo_or_film_holds_few_bytes() {
     let (_, copy) = clean_with(&photo, Options::default()).unwrap();
     assert!(copy.bytes.ends_with(&[&pixels, end].concat()));
     assert!(copy.added < 2000, "{}", copy.added);
+    assert_eq!(clean_with(&read("plain.jpg"), Options::default()).unwrap().1.added, 0);
     let film = read("place.mp4");
     let (_, copy) = clean_with(&film, Options::default()).unwrap();
     assert!(copy.added < copy.bytes.len());

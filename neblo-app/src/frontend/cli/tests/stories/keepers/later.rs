@@ -38,10 +38,13 @@ fn nothing_shows_before_the_batch_and_the_choice_stays() {
     let mut circle = Circle::start(4, "10MB");
     circle.set_batches(7 * 86_400);
     let album = circle.write("album/1.raw", &bytes(300_000, 1)).parent().unwrap().to_owned();
+    circle.write("album/home.jpg", include_bytes!("../../../../../../traces/tests/files/xmp.jpg"));
     let (path, rows) = (album.to_str().unwrap(), circle.count_rows());
     let said = circle.run(PUBLISHER, &["publish", path, "--later"]).expect(0).stderr;
     assert!(said.contains("it appears on") && said.contains("your first relay has seen the upload"), "{said}");
     circle.wait_for_copies(SOON, &["kept album"]);
+    let cleaned = include_bytes!("../../../../../../traces/tests/files/plain.jpg");
+    assert!(find_content(&circle.find_kept_folder(), cleaned).is_some());
     assert!(circle.run(PUBLISHER, &["status"]).stdout.contains("the keeper sees when you hand something over"));
 
     circle.write("album/2.raw", b"more");
