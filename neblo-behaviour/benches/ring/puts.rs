@@ -3,15 +3,15 @@
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
-use futures::future::try_join_all;
+use anyhow::Context;
+use futures::future::join_all;
 use libp2p::StreamProtocol;
 use libp2p::kad::store::{MemoryStore, MemoryStoreConfig};
 use libp2p::kad::{self, Mode, QueryResult, Quorum, Record};
 use neblo_behaviour::store::{ContentHash, MemoryBackend, Store};
 use tokio::sync::mpsc;
 
-use crate::figures::{Figures, median};
+use crate::figures::Figures;
 use crate::host::{self, Host};
 use crate::neblo::Node;
 use crate::transport::{Medium, Traffic};
@@ -22,15 +22,11 @@ pub(crate) const VALUE_LEN: usize = 64_000;
 const COPIES: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 const STORE_PORT: u16 = 2_001;
 const LIFETIME: Duration = Duration::from_secs(3_600);
-/// Measurements of each side. A figure is their median.
-const TURNS: usize = 3;
 /// Time for the nodes to find each other.
 const SETTLE: Duration = Duration::from_secs(10);
 
-/// Returns the values of a turn. All differ.
-fn create_values(turn: usize) -> Vec<Vec<u8>> {
-    let numbers = turn * PUTS..(turn + 1) * PUTS;
-    numbers.map(|number| number.to_le_bytes().repeat(VALUE_LEN / size_of::<usize>())).collect()
+fn create_values() -> Vec<Vec<u8>> {
+    (0..PUTS).map(|number| number.to_le_bytes().repeat(VALUE_LEN / size_of::<usize>())).collect()
 }
 
 struct NebloSide {
@@ -53,10 +49,10 @@ impl NebloSide {
         Ok(Self { _nodes: nodes, writer: writer.context("no nodes")? })
     }
 
-    async fn put_all(&self, values: Vec<Vec<u8>>) -> anyhow::Result<()> {
-        try_join_all(values.into_iter().map(|value| self.writer.put(ContentHash::key(&value), value, LIFETIME)))
-            .await?;
-        Ok(())
+    /// Returns how many puts have succeeded.
+    async fn put_all(&self, values: Vec<Vec<u8>>) -> anyhow::Result<usize> {
+        let puts = values.into_iter().map(|value| self.writer.put(ContentHash::key(&value), value, LIFETIME));
+        Ok(join_all(puts).await.iter().filter(|result| result.is_ok()).count())
     }
 }
 
@@ -75,7 +71,7 @@ impl KadSide {
             let sender = sender.clone();
             hosts.push(Host::start(swarm, move |_, event| {
                 if let kad::Event::OutboundQueryProgressed { result: QueryResult::PutRecord(result), .. } = event {
-                    sender.try_send(result.is_ok()).expect("a turn's results fit");
+                    sender.try_send(result.is_ok()).expect("all results fit");
                 }
             }));
         }
@@ -88,15 +84,17 @@ impl KadSide {
         Ok(Self { hosts, results })
     }
 
-    async fn put_all(&mut self, values: Vec<Vec<u8>>) -> anyhow::Result<()> {
+    /// Returns how many puts have succeeded.
+    async fn put_all(&mut self, values: Vec<Vec<u8>>) -> anyhow::Result<usize> {
         for value in values {
             let record = Record::new(blake3::hash(&value).as_bytes().to_vec(), value);
             self.hosts[0].with(|swarm| swarm.behaviour_mut().put_record(record, Quorum::All)).await??;
         }
+        let mut stored = 0;
         for _ in 0..PUTS {
-            ensure!(self.results.recv().await == Some(true), "a put of Kademlia has failed");
+            stored += usize::from(self.results.recv().await.context("the nodes are gone")?);
         }
-        Ok(())
+        Ok(stored)
     }
 }
 
@@ -110,24 +108,22 @@ fn create_kad(key: &libp2p::identity::Keypair) -> kad::Behaviour<MemoryStore> {
     kad
 }
 
-/// Returns the puts a second.
-async fn measure_rate(putting: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<f64> {
+/// Returns how many puts have failed, and how many a second have succeeded.
+async fn measure_puts(putting: impl Future<Output = anyhow::Result<usize>>) -> anyhow::Result<Figures> {
     let began = Instant::now();
-    putting.await?;
-    Ok(PUTS as f64 / began.elapsed().as_secs_f64())
+    let stored = putting.await?;
+    let mut figures = Figures::default();
+    figures.set("rate", stored as f64 / began.elapsed().as_secs_f64());
+    figures.set("failed", (PUTS - stored) as f64);
+    Ok(figures)
 }
 
 pub(crate) async fn measure(lazy: bool) -> anyhow::Result<Figures> {
     let neblo = NebloSide::start(lazy).await?;
     let mut kad = KadSide::start(lazy).await?;
     tokio::time::sleep(SETTLE).await;
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    for turn in 0..TURNS {
-        ours.push(measure_rate(neblo.put_all(create_values(turn))).await?);
-        theirs.push(measure_rate(kad.put_all(create_values(turn))).await?);
-    }
     let mut figures = Figures::default();
-    figures.set("neblo.rate", median(ours));
-    figures.set("kad.rate", median(theirs));
+    figures.extend("neblo", measure_puts(neblo.put_all(create_values())).await?);
+    figures.extend("kad", measure_puts(kad.put_all(create_values())).await?);
     Ok(figures)
 }

@@ -68,6 +68,8 @@ impl Report {
             println!(
                 "\n{PUTS} puts of {VALUE_LEN} bytes at once, {NODES} nodes over TCP: neblo {ours:.0} a second, kad {theirs:.0}"
             );
+            println!("of those fail: neblo {}, kad {}", figures.get("neblo.failed"), figures.get("kad.failed"));
+            targets.push(Target::at_most("large puts that fail", figures.get("neblo.failed"), 0.0, 0.0));
             targets.push(Target::at_least("large puts, of kad's rate", ours / theirs, 2.0, 1.0));
         }
         println!();

@@ -1,6 +1,6 @@
 use super::*;
 use neblo_protocol::OverlayAddr;
-use neblo_protocol::interface::{Command, Ownership};
+use neblo_protocol::interface::{Command, HandlerKind, Ownership};
 use neblo_protocol::node::Frame;
 use neblo_protocol::ring::{Hop, RingMessage};
 
@@ -209,4 +209,29 @@ fn minutes_after_many_joins_routes_have_their_expected_length() {
         println!("{n} hosts: {mean:.2} hops, {expected} expected");
         assert!((mean / expected - 1.0).abs() < 0.05, "{n} hosts: {mean:.2} hops, {expected} expected");
     }
+}
+
+/// A read of the store races three owners, which lie a third of the ring apart.
+#[test]
+#[ignore = "runs in .ci/long-tests"]
+fn programs_among_256_members_mostly_reach_a_copy_in_two_hops() {
+    const PORT: u16 = 2_000;
+
+    let mut sim = start_network_with(125, 256, Config::default().with_subgroups(false));
+    assert!(sim.run_until(Duration::from_secs(120), is_ideal));
+    for peer in sim.living() {
+        sim.command(peer, |_| Command::SetHandler { port: PORT, kind: HandlerKind::RequestReceiver, on: true });
+    }
+    sim.run(Duration::from_secs(600));
+    let mut members: Vec<_> = sim.living().into_iter().filter_map(|peer| sim.node(peer).address()).collect();
+    members.sort();
+    let mut near = 0;
+    for nth in 0..2_000_u32 {
+        let address = OverlayAddr::hash(&[&nth.to_le_bytes()]);
+        let places = [0, 1, 2].map(|copy| address.offset(u128::MAX / 3 * copy));
+        let owners = places.map(|place| members[members.partition_point(|member| *member < place) % members.len()]);
+        near += u32::from(owners.iter().any(|owner| find_route(&sim, nth % 256, *owner).0.len() <= 3));
+    }
+    println!("{} % of the reads take at most two hops", near / 20);
+    assert!(near > 1_000, "{near} of 2,000");
 }

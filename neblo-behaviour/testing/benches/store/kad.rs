@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use futures::{StreamExt, stream};
 use libp2p::kad::store::{MemoryStore, MemoryStoreConfig, RecordStore};
-use libp2p::kad::{self, GetRecordOk, InboundRequest, QueryId, QueryResult, Quorum, Record, RecordKey};
+use libp2p::kad::{self, GetRecordOk, InboundRequest, PutRecordError, QueryId, QueryResult, Quorum, Record, RecordKey};
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{ConnectionId, SwarmEvent};
 use libp2p::{Multiaddr, StreamProtocol, Swarm};
@@ -27,8 +27,12 @@ use crate::network::{HOUR, LARGE_LEN, StoreNode};
 
 type Behaviour = kad::Behaviour<MemoryStore>;
 
-/// The default of libp2p's swarm. It counts for each connection. Here, a node keeps all of them while it uses any, which saves it dials.
+/// The default of libp2p's swarm. It counts for each connection. Here, a node keeps all that it has dialled until its last query is this old.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// It also keeps them for this long after a request, because another node's query may use one.
+const SERVING_LASTS: Duration = Duration::from_secs(1);
+/// Copies with which a put counts as stored. A small network has fewer nodes than the default has copies.
+const LEAST_COPIES: usize = 3;
 /// kad's defaults.
 const BOOTSTRAP_EVERY: Duration = Duration::from_secs(300);
 const REPLICATE_EVERY: Duration = HOUR;
@@ -39,8 +43,8 @@ struct Process {
     waiting: HashMap<QueryId, oneshot::Sender<bool>>,
     /// Records that another node has sent since the last replication. That leaves them out.
     received: HashSet<RecordKey>,
-    /// When it last sent or got anything. `None` once it has closed its connections.
-    used_at: Option<Instant>,
+    /// When it may close the connections that it has dialled.
+    idle_at: Instant,
     /// The connections that it has dialled.
     dialled: Vec<ConnectionId>,
     task: Waker,
@@ -48,9 +52,12 @@ struct Process {
 
 impl Process {
     fn on_event(&mut self, event: SwarmEvent<kad::Event>) {
-        if !matches!(event, SwarmEvent::ConnectionClosed { .. }) {
-            self.used_at = Some(Instant::now());
-        }
+        let in_use = match event {
+            SwarmEvent::Behaviour(kad::Event::OutboundQueryProgressed { .. }) => IDLE_TIMEOUT,
+            SwarmEvent::Behaviour(kad::Event::InboundRequest { .. }) => SERVING_LASTS,
+            _ => Duration::ZERO,
+        };
+        self.idle_at = self.idle_at.max(Instant::now() + in_use);
         let kad = self.swarm.behaviour_mut();
         match event {
             SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } if endpoint.is_listener() => {
@@ -65,7 +72,13 @@ impl Process {
             }
             SwarmEvent::Behaviour(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
                 let is_found = matches!(result, QueryResult::GetRecord(Ok(GetRecordOk::FoundRecord(_))));
-                let is_stored = matches!(result, QueryResult::PutRecord(Ok(_)));
+                let is_stored = match &result {
+                    QueryResult::PutRecord(Ok(_)) => true,
+                    QueryResult::PutRecord(Err(PutRecordError::QuorumFailed { success, .. })) => {
+                        success.len() >= LEAST_COPIES
+                    }
+                    _ => false,
+                };
                 if let Some(mut query) = kad.query_mut(&id).filter(|_| is_found) {
                     query.finish();
                 }
@@ -80,7 +93,7 @@ impl Process {
     }
 
     fn close_idle_connections(&mut self) {
-        if self.waiting.is_empty() && self.used_at.take_if(|at| at.elapsed() >= IDLE_TIMEOUT).is_some() {
+        if self.waiting.is_empty() && !self.dialled.is_empty() && self.idle_at <= Instant::now() {
             for connection in self.dialled.drain(..) {
                 self.swarm.close_connection(connection);
             }
@@ -184,7 +197,7 @@ impl<const COPIES: usize> StoreNode for KadNode<COPIES> {
             swarm,
             waiting: HashMap::new(),
             received: HashSet::new(),
-            used_at: None,
+            idle_at: Instant::now(),
             dialled: Vec::new(),
             task: Waker::noop().clone(),
         };

@@ -36,7 +36,7 @@ const BETA: f64 = 1_560.0;
 pub(crate) trait StoreNode: Sized {
     async fn start(net: &Testnet, known: Vec<Multiaddr>) -> Self;
     fn address(&self) -> Multiaddr;
-    /// Returns whether all copies are stored.
+    /// Returns whether the value is stored.
     async fn put(&self, value: Vec<u8>) -> bool;
     /// Returns whether it has got the value.
     async fn get(&self, value: &[u8]) -> bool;
