@@ -167,13 +167,14 @@ impl<P: Peer> Flights<P> {
     pub fn update(
         &mut self,
         ctx: &mut FlightCtx<'_, P>,
-        position: Position<P>,
+        mut position: Position<P>,
         linked: &BTreeSet<P>,
         people: &People<P>,
     ) {
         let me = Member::new(ctx.me.peer, position.key, position.range, Vec::new());
+        let listed_keys = std::mem::take(&mut position.listed_keys);
         self.neighbours.update(ctx, position, linked);
-        self.pool = Pool::new(me, &self.neighbours.list_members(), people);
+        self.pool = Pool::new(me, &self.neighbours.list_members(), &listed_keys, people);
         self.report_change(ctx);
     }
 

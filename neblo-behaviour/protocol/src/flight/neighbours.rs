@@ -33,6 +33,8 @@ pub struct Position<P> {
     pub successors: Vec<Contact<P>>,
     /// The peers that it wants as neighbours.
     pub chosen: Vec<Contact<P>>,
+    /// The keys in its member lists. All members have the same ones.
+    pub listed_keys: Vec<(P, [u8; 32])>,
 }
 
 /// The last advert that a peer has got.

@@ -26,6 +26,8 @@ use crate::hashing::{finish, hasher};
 
 /// People who must show the key of a neighbour. A key that only this node has got would name it.
 const WITNESSES: usize = 2;
+/// The same for a key in the member list. One link is still needed: an exit that only this node reaches would name it too.
+const WITNESSES_OF_LISTED: usize = 1;
 
 /// Returns the hash by which adverts name a peer with its key.
 pub(super) fn fingerprint<P: Peer>(peer: P, key: &[u8; 32]) -> Fingerprint {
@@ -101,8 +103,16 @@ pub(super) struct Pool<P> {
 }
 
 impl<P: Peer> Pool<P> {
-    pub(super) fn new(mut me: Member<P>, neighbours: &[Member<P>], people: &People<P>) -> Self {
-        let witnessed = neighbours.iter().filter(|member| is_witnessed(me.peer, member, neighbours, people));
+    pub(super) fn new(
+        mut me: Member<P>,
+        neighbours: &[Member<P>],
+        listed_keys: &[(P, [u8; 32])],
+        people: &People<P>,
+    ) -> Self {
+        let witnessed = neighbours.iter().filter(|member| {
+            let is_listed = listed_keys.contains(&(member.peer, member.key));
+            is_witnessed(me.peer, member, neighbours, people, if is_listed { WITNESSES_OF_LISTED } else { WITNESSES })
+        });
         let witnessed: Vec<_> = witnessed.cloned().collect();
         me.links = witnessed.iter().map(|member| member.fingerprint).collect();
         Self { members: once(me).chain(witnessed).collect() }
@@ -219,10 +229,16 @@ fn is_exit_for<P: Peer>(pair: &Pair<'_, P>, exit: &Member<P>, people: &People<P>
 }
 
 /// Returns whether enough other people have shown a member's key. If fewer can, all of them must. Clients cannot reach each other.
-fn is_witnessed<P: Peer>(me: P, member: &Member<P>, neighbours: &[Member<P>], people: &People<P>) -> bool {
+fn is_witnessed<P: Peer>(
+    me: P,
+    member: &Member<P>,
+    neighbours: &[Member<P>],
+    people: &People<P>,
+    needed: usize,
+) -> bool {
     let others = neighbours.iter().filter(|other| !people.is_same(other.peer, member.peer));
     let others = others.filter(|other| !people.is_same(other.peer, me));
     let possible = people.count(others.clone().filter(|other| other.range.is_some()).map(|other| other.peer));
     let witnesses = people.count(others.filter(|other| other.is_linked_to(member)).map(|other| other.peer));
-    witnesses >= possible.min(WITNESSES)
+    witnesses >= possible.min(needed)
 }

@@ -92,9 +92,21 @@ impl<P: Peer> Node<P> {
             range: self.ring.range().map(|(range, _)| range),
             chosen: self.choose_neighbours(&successors),
             successors,
+            listed_keys: self.list_member_keys(),
         };
         let people = self.subgroups.people();
         part!(self, step, |ctx| self.flights.update(ctx, position, &self.linked_peers, &people));
+    }
+
+    /// Lists the keys in this node's member lists. A leader's key counts only once others have shown it.
+    fn list_member_keys(&self) -> Vec<(P, [u8; 32])> {
+        let mut keys = Vec::new();
+        for membership in self.subgroups.memberships() {
+            let skipped = usize::from(self.find_leader_key(membership.subgroup()).is_none());
+            let members = membership.list.members.iter().skip(skipped);
+            keys.extend(members.map(|member| (member.contact.peer, member.sealing)));
+        }
+        keys
     }
 
     /// Picks the peers that this node wants as neighbours. A client hears from its gateway when the ring wakes.

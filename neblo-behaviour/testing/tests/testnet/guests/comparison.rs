@@ -64,7 +64,9 @@ async fn run_story(net: &Testnet, lacks_neblo: bool) -> Outcome {
     net.advance(2 * MINUTE).await;
     if !lacks_neblo {
         expect_calls(&all[..PUBLIC]).await;
-        expect_answers(&all).await;
+        expect_answers(&all[..PUBLIC]).await;
+        // The homes have too few peers to hide among, as for calls.
+        expect_answers_with(&all[PUBLIC..], true).await;
     }
 
     // The application wants more, now that NEBLO has taken all that it may.
