@@ -236,3 +236,4 @@ impl WatcherExt for Watcher {
         self.has_too_few()
     }
 }
+pub use crate::gossip::author::derive_relay_seed;

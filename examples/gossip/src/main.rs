@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::StreamExt;
+use libp2p::gossipsub::{IdentTopic, MessageAuthenticity};
 use libp2p::identity::Keypair;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, gossipsub, noise, tcp, yamux};
-use neblo_behaviour::Config; // NEBLO
-use neblo_behaviour::gossip::{self, Author}; // NEBLO
+use neblo_behaviour::{Config, gossip::Author}; // NEBLO
 use tokio::sync::mpsc;
 
-use crate::node::{Behaviours, TOPIC, create_gossipsub};
+use crate::node::{TOPIC, configure, create_behaviours};
 
 const MEMBERS: usize = 6;
 
@@ -41,26 +41,29 @@ async fn listen<B: NetworkBehaviour>(create: impl FnOnce(&Keypair) -> B) -> Resu
 async fn start_member(known: &[Multiaddr]) -> Result<(Author, Multiaddr, PeerId)> {
     // All nodes share this computer, so they join without a proof of work.
     let config = Config::default().with_network("gossip example").with_join_cost(0); // NEBLO
-    let create = |key: &Keypair| Behaviours {
-        gossipsub: create_gossipsub(),
-        neblo: neblo_behaviour::Behaviour::new(key, config), // NEBLO
-    };
-    let (swarm, address) = listen(create).await?;
+    let (swarm, address) = listen(|key| create_behaviours(key, neblo_behaviour::Behaviour::new(key, config))).await?; // NEBLO
     let (peer, (inbox, _unread)) = (*swarm.local_peer_id(), mpsc::channel(1));
-    let neblo = swarm.behaviour().neblo.handle(); // NEBLO
-    let (author, exit) = gossip::join(&neblo, TOPIC, gossip::Options::default())?; // NEBLO
-    tokio::spawn(node::run(swarm, (author.clone(), exit), inbox));
+    let (neblo, author) = (swarm.behaviour().neblo.handle(), swarm.behaviour().gossipsub.author()); // NEBLO
+    tokio::spawn(node::run(swarm, inbox));
     neblo.subscribe(known.to_vec()).await?; // NEBLO
     Ok((author, address, peer))
 }
 
-/// Runs a subscriber without NEBLO until it has got a message. Returns that with the neighbour that has sent it first.
-async fn subscribe(mut swarm: Swarm<gossipsub::Behaviour>) -> (Vec<u8>, PeerId) {
+/// Creates the gossipsub of a subscriber without NEBLO.
+fn create_subscriber(key: &Keypair) -> gossipsub::Behaviour {
+    let signed = MessageAuthenticity::Signed(key.clone());
+    let mut gossipsub: gossipsub::Behaviour = gossipsub::Behaviour::new(signed, configure()).expect("the settings fit");
+    gossipsub.subscribe(&IdentTopic::new(TOPIC)).expect("no filter refuses the topic");
+    gossipsub
+}
+
+/// Runs that subscriber until it has got a message. Returns that with the neighbour that has sent it first.
+async fn receive(mut swarm: Swarm<gossipsub::Behaviour>) -> (Vec<u8>, PeerId) {
     loop {
         if let SwarmEvent::Behaviour(event) = swarm.select_next_some().await
-            && let Some(received) = node::receive(swarm.behaviour_mut(), event)
+            && let gossipsub::Event::Message { message, propagation_source, .. } = event
         {
-            return received;
+            return (message.data, propagation_source);
         }
     }
 }
@@ -68,7 +71,7 @@ async fn subscribe(mut swarm: Swarm<gossipsub::Behaviour>) -> (Vec<u8>, PeerId) 
 #[tokio::main]
 async fn main() -> Result<()> {
     let message = std::env::args().nth(1).unwrap_or_else(|| "hello from nobody".to_owned());
-    let (mut subscriber, _) = listen(|_| create_gossipsub()).await?;
+    let (mut subscriber, _) = listen(create_subscriber).await?;
     let (mut authors, mut known, mut peers) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..MEMBERS {
         let (author, address, peer) = start_member(&known).await?;
@@ -77,9 +80,9 @@ async fn main() -> Result<()> {
         known.push(address);
         peers.push(peer);
     }
-    let receiving = tokio::spawn(subscribe(subscriber));
+    let receiving = tokio::spawn(receive(subscriber));
     println!("node {MEMBERS} writes, once it can hide");
-    authors[MEMBERS - 1].publish(message).await.context("not published")?; // NEBLO
+    authors[MEMBERS - 1].publish(IdentTopic::new(TOPIC), message).await.context("not published")?; // NEBLO
     let (data, from) = tokio::time::timeout(Duration::from_secs(30), receiving).await.context("nothing arrived")??;
     let number = peers.iter().position(|peer| *peer == from).map_or(0, |at| at + 1);
     println!("a subscriber without NEBLO got {:?}, first from node {number}", String::from_utf8_lossy(&data));

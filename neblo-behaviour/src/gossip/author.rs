@@ -1,63 +1,137 @@
-//! Sends a message to one exit after another, until it comes back.
+//! Sends a message to one exit after another, until it is published or refused.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::channel::oneshot;
 use futures::future::{Either, select};
-use futures::{AsyncReadExt, AsyncWriteExt};
-use neblo_protocol::interface::{Announcement, Failure, Hit};
+use libp2p_gossipsub::{RawMessage, TopicHash};
+use libp2p_identity::PeerId;
+use neblo_protocol::context::Contact;
+use neblo_protocol::interface::{ExitCall, Failure};
 use parking_lot::Mutex;
+use rand::seq::SliceRandom;
 
-use super::{ACCEPTED, Options};
-use crate::swarm::{AnonymousStream, Finder, Handle};
+use super::row;
+use super::settings::Settings;
+use super::wire::{self, Verdict};
+use crate::swarm::Handle;
 
 /// Most calls that wait at once. Further ones fail as overloaded.
 const MAX_WAITING: usize = 256;
-/// Exits to ask each leader for, if the catalogue lacks some.
-const EXITS_PER_LEADER: u16 = 64;
-const LOOKUP_WINDOW: Duration = Duration::from_secs(3);
-/// Time for an exit to accept a message, and for the message to come back after that.
-const ACCEPT_WITHIN: Duration = Duration::from_secs(5);
-const RETURN_WITHIN: Duration = Duration::from_secs(6);
-/// Pause after a failed attempt.
+/// Time for an exit to answer, and for the message to come back after that.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const RETURN_WITHIN: Duration = Duration::from_secs(3);
+/// Pause after an attempt that has reached no exit.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
-/// Pause before exits are tried again that have all failed. Their rates allow another message by then.
-const START_OVER_AFTER: Duration = Duration::from_secs(2);
+/// Pause before exits are tried again that have all had their turn. Their rates allow another message by then.
+const START_OVER_AFTER: Duration = Duration::from_secs(1);
+/// Flights without an answer after which a call takes other relays. Each change shows the author to one more member.
+const LOSSES_PER_RELAYS: u32 = 3;
+/// Exits that must say the same, because one may lie.
+const AGREEING_EXITS: usize = 2;
 
-/// Messages on their way, each with the way to say that it has come back.
-type Waiting = Vec<(blake3::Hash, oneshot::Sender<()>)>;
+/// What the behaviour shares with its authors.
+pub(super) struct Common {
+    handle: Handle,
+    pub(super) settings: Settings,
+    /// The topics that this node subscribes to.
+    pub(super) topics: Mutex<BTreeSet<TopicHash>>,
+    /// Messages on their way, each with the way to say that it has come back.
+    waiting: Mutex<Vec<(blake3::Hash, oneshot::Sender<()>)>>,
+}
+
+impl Common {
+    pub(super) fn new(handle: Handle, settings: Settings) -> Self {
+        Self { handle, settings, topics: Mutex::default(), waiting: Mutex::default() }
+    }
+
+    /// Records that a message has reached this node's gossipsub. Its digest is computed only if an author waits.
+    pub(super) fn record_seen(&self, digest: impl FnOnce() -> blake3::Hash) {
+        let mut waiting = self.waiting.lock();
+        if waiting.is_empty() {
+            return;
+        }
+        let digest = digest();
+        for (_, returned) in waiting.extract_if(.., |(awaited, _)| *awaited == digest) {
+            let _cancelled = returned.send(());
+        }
+    }
+
+    fn expect_return(&self, message: &RawMessage) -> Result<oneshot::Receiver<()>, Failure> {
+        let (returned, returning) = oneshot::channel();
+        let mut waiting = self.waiting.lock();
+        waiting.retain(|(_, returned)| !returned.is_canceled());
+        if waiting.len() >= MAX_WAITING {
+            return Err(Failure::Overloaded);
+        }
+        waiting.push((digest(&message.topic, message.source, &message.data), returned));
+        Ok(returning)
+    }
+}
+
+/// Identifies a message, whatever ids the program gives it.
+pub(super) fn digest(topic: &TopicHash, source: Option<PeerId>, data: &[u8]) -> blake3::Hash {
+    let mut hasher = blake3::Hasher::new_keyed(blake3::hash(topic.as_str().as_bytes()).as_bytes());
+    hasher.update(&source.map(PeerId::to_bytes).unwrap_or_default()).update(data).finalize()
+}
+
+/// Derives the secret that picks an author's relays. It stays after a restart. Only a call that keeps failing goes beyond round 0.
+pub fn derive_relay_seed(neblo: &Handle, round: u32) -> [u8; 32] {
+    blake3::derive_key("neblo 1 gossip relays", &[neblo.service_seed.as_slice(), &round.to_be_bytes()].concat())
+}
 
 /// Publishes messages through exits. Clones are cheap.
 #[derive(Clone)]
-pub struct Author {
-    handle: Handle,
-    /// The payload of all exits' publications.
-    name: Vec<u8>,
-    /// The key of this node's own exit.
-    own_key: [u8; 32],
-    max_message_len: usize,
-    waiting: Arc<Mutex<Waiting>>,
-}
+pub struct Author(Arc<Common>);
 
 /// The confirmation of [`Author::publish`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Published {
-    /// Number of exits that were sent the message.
+    /// Number of times that the message was sent to an exit.
     pub exits: u32,
-    /// When it was last sent, by the node's clock. `None` if somebody else has published the same bytes before that.
-    pub sent_at: Option<Instant>,
 }
 
 /// The state of one call.
+#[derive(Default)]
 struct Attempts {
-    published: Published,
-    /// Why the message has not come back so far.
+    sent: u32,
+    /// Flights without an answer. Each may have reached its exit.
+    losses: u32,
+    /// When the first flight left that may have published the message.
+    first_at: Option<Instant>,
+    /// What each exit has said first, unless it was unavailable.
+    verdicts: BTreeMap<PeerId, Verdict>,
+    /// Why no exit has taken the message so far.
     failure: Option<Failure>,
+}
+
+impl Attempts {
+    /// Returns the result, if the verdicts settle it. This node's own exit needs no second one.
+    ///
+    /// A subscriber takes no other exit's word for a success. She waits for the message to come back.
+    fn judge(&self, me: PeerId, exits: usize, is_subscribed: bool) -> Option<Result<(), Failure>> {
+        let is_agreed = |said: &[Verdict]| {
+            let exits_that_say_it = self.verdicts.iter().filter(|(_, verdict)| said.contains(verdict));
+            let peers: Vec<_> = exits_that_say_it.map(|(peer, _)| *peer).collect();
+            peers.contains(&me) || peers.len() >= AGREEING_EXITS.min(exits)
+        };
+        let has_been_accepted = self.verdicts.values().any(|verdict| *verdict == Verdict::Accepted);
+        let may_be_own_doing = has_been_accepted || self.losses > 0 && !is_subscribed;
+        if is_agreed(&[Verdict::Invalid]) {
+            Some(Err(Failure::Refused))
+        } else if !may_be_own_doing && is_agreed(&[Verdict::Duplicate]) {
+            Some(Err(Failure::AlreadyPublished))
+        } else if !is_subscribed && is_agreed(&[Verdict::Accepted, Verdict::Duplicate]) {
+            Some(Ok(()))
+        } else {
+            None
+        }
+    }
 }
 
 impl fmt::Debug for Author {
@@ -67,125 +141,153 @@ impl fmt::Debug for Author {
 }
 
 impl Author {
-    pub(super) fn new(neblo: &Handle, own_exit: &Announcement, options: Options) -> Self {
-        // The node keeps the catalogue from now on. A lookup would tell all leaders that a message is about to come.
-        drop(neblo.catalogue());
-        Self {
-            handle: neblo.clone(),
-            name: own_exit.payload.clone(),
-            own_key: own_exit.key(),
-            max_message_len: options.max_message_len,
-            waiting: Arc::default(),
-        }
+    pub(super) fn new(common: Arc<Common>) -> Self {
+        Self(common)
     }
 
-    /// Publishes a message through a random exit. Returns once this node has [seen](Self::record_seen) it in the topic.
+    /// Publishes a message through a random exit, which may be this node's own.
     ///
-    /// If that exit fails or drops the message, it tries another, until the handle's [deadline](Handle::with_deadline). It never uses
-    /// this node's own exit. **After a failure, do not publish the message yourself.** It may still appear.
+    /// If this node subscribes to the topic, the call returns once the message has come back. Otherwise, it returns once two exits have it.
+    /// If an exit fails or drops the message, it tries another. **After a failure, do not publish the message yourself.** It may still appear.
     ///
     /// # Errors
     ///
-    /// - [`NotPublished`](Failure::NotPublished): exits have got the message, and it has not come back. It may be invalid, or a duplicate.
-    /// - [`NotFound`](Failure::NotFound): no other member is an exit.
-    /// - [`Invalid`](Failure::Invalid): the message is empty or too long.
-    /// - [`Overloaded`](Failure::Overloaded): 256 calls wait.
-    /// - All failures of [`ready`](Handle::ready) and [`connect`](Handle::connect), if no exit could be reached.
-    pub async fn publish(&self, message: impl Into<Vec<u8>>) -> Result<Published, Failure> {
-        let message = message.into();
-        if message.is_empty() || message.len() > self.max_message_len {
-            return Err(Failure::Invalid("the message is empty, or longer than the options allow"));
-        }
-        let returning = self.expect_return(&message)?;
-        let mut attempts = Attempts { published: Published { exits: 0, sent_at: None }, failure: None };
+    /// - [`Refused`](Failure::Refused): the programs of the exits find the message invalid.
+    /// - [`AlreadyPublished`](Failure::AlreadyPublished): the topic has had a message with the same id.
+    /// - [`NotPublished`](Failure::NotPublished): exits may have got the message, and it has not appeared in time.
+    /// - [`NotFound`](Failure::NotFound): no other member was an exit for the topic until the handle's [deadline](Handle::with_deadline).
+    /// - [`TooWeak`](Failure::TooWeak), [`OutdatedPeers`](Failure::OutdatedPeers): the same as for [`ask`](Handle::ask).
+    /// - [`Invalid`](Failure::Invalid): the message is too long. With gossipsub's default limit, 57,000 bytes fit.
+    /// - [`Overloaded`](Failure::Overloaded): 256 calls wait, or all exits were unavailable.
+    pub async fn publish(&self, topic: impl Into<TopicHash>, data: impl Into<Vec<u8>>) -> Result<Published, Failure> {
+        let handle = &self.0.handle;
+        let message = self.create_message(topic.into(), data.into())?;
+        let returning = self.0.expect_return(&message)?;
+        let mut attempts = Attempts::default();
         let publishing = async {
             match select(returning, pin!(self.keep_sending(&message, &mut attempts))).await {
                 Either::Left(_) => Ok(()),
-                Either::Right((failure, _)) => Err(failure),
+                Either::Right((result, _)) => result,
             }
         };
-        match self.handle.clock().timeout(self.handle.deadline(), publishing).await {
-            Ok(result) => result.map(|()| attempts.published),
-            Err(_) if attempts.published.exits > 0 => Err(Failure::NotPublished),
+        match handle.clock().timeout(handle.deadline(), publishing).await {
+            Ok(result) => result.map(|()| Published { exits: attempts.sent }),
+            Err(_) if attempts.losses > 0 || !attempts.verdicts.is_empty() => Err(Failure::NotPublished),
             Err(_) => match attempts.failure {
                 Some(failure) => Err(failure),
-                None => Err(self.handle.explain_timeout(self.handle.allows_weak()).await),
+                None if attempts.sent > 0 => Err(Failure::NotPublished),
+                None => Err(handle.explain_timeout(handle.allows_weak()).await),
             },
         }
     }
 
-    /// Records a message of the topic. Call it for each that gossipsub delivers, and for each that this node has published as an exit.
-    pub fn record_seen(&self, message: &[u8]) {
-        let hash = blake3::hash(message);
-        for (_, returned) in self.waiting.lock().extract_if(.., |(awaited, _)| *awaited == hash) {
-            let _cancelled = returned.send(());
+    fn create_message(&self, topic: TopicHash, data: Vec<u8>) -> Result<RawMessage, Failure> {
+        let mut message = wire::create_message(topic, data);
+        if self.0.settings.is_signed {
+            let signed = wire::sign_with_new_key(message, &mut *self.0.handle.shared.rng.lock());
+            message = signed.ok_or(Failure::Invalid("the message cannot be signed"))?;
         }
+        if !self.0.settings.fits(&message) {
+            return Err(Failure::Invalid(
+                "with its topic and signature, the message must stay 8 KiB below `max_transmit_size`, and fit 64 KiB",
+            ));
+        }
+        Ok(message)
     }
 
-    fn expect_return(&self, message: &[u8]) -> Result<oneshot::Receiver<()>, Failure> {
-        let (returned, returning) = oneshot::channel();
-        let mut waiting = self.waiting.lock();
-        waiting.retain(|(_, returned)| !returned.is_canceled());
-        if waiting.len() >= MAX_WAITING {
-            return Err(Failure::Overloaded);
+    /// Lists the exits of a topic in random order, each with its key. A circle keeps the rows of members who are away, so it leaves those out.
+    async fn draw_exits(&self, topic: &TopicHash) -> Result<Vec<(Contact<PeerId>, [u8; 32])>, Failure> {
+        let handle = &self.0.handle;
+        let mut rows = handle.list_rows(row::PREFIX).await?;
+        let details = handle.details().await?;
+        let is_online = |peer: PeerId| details.people.is_none() || details.members.contains(&peer.to_bytes());
+        let mut rng = handle.shared.rng.lock();
+        // A member with several rows gets one chance.
+        rows.shuffle(&mut *rng);
+        let mut exits = BTreeMap::new();
+        for row in rows {
+            if let Some(exit) = row::find_exit(&row.payload, topic).filter(|exit| is_online(exit.peer)) {
+                exits.insert(exit.peer, (exit, row.key));
+            }
         }
-        waiting.push((blake3::hash(message), returned));
-        Ok(returning)
+        // The only exit of a topic would be the only known author too.
+        if exits.keys().all(|peer| *peer == handle.peer_id) {
+            return Ok(Vec::new());
+        }
+        let mut exits: Vec<_> = exits.into_values().collect();
+        exits.shuffle(&mut *rng);
+        Ok(exits)
     }
 
-    fn find_exits(&self) -> Finder {
-        let (name, listed_name, own_key) = (self.name.clone(), self.name.clone(), self.own_key);
-        let is_other_exit = move |hit: &Hit| hit.payload == name && hit.key != own_key;
-        let finder = self.handle.find(self.name.clone(), EXITS_PER_LEADER, is_other_exit);
-        finder.with_catalogue(move |row| row.payload == listed_name)
-    }
-
-    /// Returns only a failure that will last.
-    async fn keep_sending(&self, message: &[u8], attempts: &mut Attempts) -> Failure {
-        if let Err(failure) = self.handle.ready().await {
-            return failure;
-        }
-        let (clock, mut finder) = (self.handle.clock(), self.find_exits());
+    async fn keep_sending(&self, message: &RawMessage, attempts: &mut Attempts) -> Result<(), Failure> {
+        let handle = &self.0.handle;
+        let payload = wire::encode(message);
         loop {
-            let pause = match connect(&mut finder).await {
-                Ok(stream) => {
-                    finder.exclude_last();
-                    attempts.published.exits += 1;
-                    attempts.published.sent_at = Some(clock.now());
-                    let sent = clock.timeout(ACCEPT_WITHIN, send(stream, message)).await;
-                    tracing::debug!(?sent, "has sent a message to an exit");
-                    if matches!(sent, Ok(Ok(()))) { RETURN_WITHIN } else { RETRY_AFTER }
+            let exits = self.draw_exits(&message.topic).await?;
+            if exits.is_empty() {
+                attempts.failure.get_or_insert(Failure::NotFound);
+            }
+            for (exit, key) in &exits {
+                if attempts.first_at.is_some_and(|at| handle.clock().elapsed(at) > self.0.settings.find_repeat_time()) {
+                    return Err(Failure::NotPublished);
                 }
-                Err(failure @ (Failure::Closed | Failure::NotPolled)) => return failure,
-                Err(Failure::NotFound) => {
-                    attempts.failure.get_or_insert(Failure::NotFound);
-                    finder = self.find_exits();
-                    START_OVER_AFTER
+                let verdict = self.send(exit, *key, &payload, attempts).await?;
+                let is_subscribed = self.0.topics.lock().contains(&message.topic);
+                if let Some(result) = attempts.judge(handle.peer_id, exits.len(), is_subscribed) {
+                    return result;
                 }
-                Err(failure) => {
-                    attempts.failure = Some(failure);
-                    RETRY_AFTER
+                match verdict {
+                    None => handle.clock().sleep(RETRY_AFTER).await,
+                    Some(Verdict::Accepted) if is_subscribed => handle.clock().sleep(RETURN_WITHIN).await,
+                    Some(_) => {}
                 }
-            };
-            clock.sleep(pause).await;
+            }
+            handle.clock().sleep(START_OVER_AFTER).await;
         }
     }
-}
 
-/// Opens a stream to the next exit. Fails as [`NotFound`](Failure::NotFound) if none is left.
-async fn connect(finder: &mut Finder) -> Result<AnonymousStream, Failure> {
-    if !finder.has_next() {
-        finder.look_up(LOOKUP_WINDOW).await?;
-        finder.collect().await;
+    /// Makes one attempt, and records it. Fails only if the node has stopped.
+    async fn send(
+        &self,
+        exit: &Contact<PeerId>,
+        key: [u8; 32],
+        payload: &[u8],
+        attempts: &mut Attempts,
+    ) -> Result<Option<Verdict>, Failure> {
+        let handle = &self.0.handle;
+        let call = ExitCall {
+            exit: exit.clone(),
+            key,
+            relay_seed: derive_relay_seed(handle, attempts.losses / LOSSES_PER_RELAYS),
+            payload: payload.to_vec(),
+            wait: ANSWER_WITHIN,
+            allow_weak: handle.allows_weak(),
+        };
+        // The message may come back, or the deadline may pass, before the answer.
+        let first_before = attempts.first_at;
+        attempts.first_at.get_or_insert(handle.clock().now());
+        attempts.sent += 1;
+        match handle.call_exit(call).await.map(|answer| Verdict::decode(&answer)) {
+            Ok(Verdict::Unavailable) => {
+                attempts.first_at = first_before;
+                attempts.failure = Some(Failure::Overloaded);
+                Ok(Some(Verdict::Unavailable))
+            }
+            Ok(verdict) => {
+                attempts.verdicts.entry(exit.peer).or_insert(verdict);
+                Ok(Some(verdict))
+            }
+            Err(Failure::TimedOut | Failure::NextHopDied) => {
+                attempts.losses += 1;
+                Ok(None)
+            }
+            Err(failure @ (Failure::Closed | Failure::NotPolled)) => Err(failure),
+            Err(failure) => {
+                attempts.first_at = first_before;
+                attempts.sent -= 1;
+                attempts.failure = Some(failure);
+                Ok(None)
+            }
+        }
     }
-    let (_, opened) = finder.connect(&[]).await.ok_or(Failure::NotFound)?;
-    opened.map(|(stream, _)| stream)
-}
-
-async fn send(mut stream: AnonymousStream, message: &[u8]) -> io::Result<()> {
-    stream.write_all(message).await?;
-    stream.close().await?;
-    let mut answer = [0];
-    stream.read_exact(&mut answer).await?;
-    if answer == [ACCEPTED] { Ok(()) } else { Err(io::ErrorKind::InvalidData.into()) }
 }

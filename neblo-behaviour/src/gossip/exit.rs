@@ -1,95 +1,134 @@
-//! Takes the messages of anonymous authors, for the program to publish.
+//! Serves in the open as an exit: announces its row, admits the messages of authors, and answers them.
+//!
+//! The topic sees which node forwards a message first. So the row has a key of its own, and takes none of the node's hidden paths.
 
-use std::fmt;
-use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::collections::{BTreeSet, VecDeque};
 
-use futures::stream::BoxStream;
-use futures::{AsyncReadExt, AsyncWriteExt, Stream, StreamExt};
+use futures::channel::mpsc;
+use libp2p_gossipsub::TopicHash;
+use libp2p_identity::PeerId;
+use neblo_protocol::context::Contact;
 use neblo_protocol::interface::{Announcement, Failure};
 use neblo_protocol::rate::{Bucket, Limit};
-use parking_lot::Mutex;
-use rand::RngExt;
 
-use super::{ACCEPTED, Options};
-use crate::swarm::{Handle, IncomingStream, Offer};
+use super::wire::Verdict;
+use super::{Options, row};
+use crate::swarm::handle::{ExitEvent, NO_EXPIRY};
+use crate::swarm::{Handle, Offer};
 
-/// Messages that an exit reads or holds at once. Up to 32 further streams wait.
-const MAX_HANDLED: usize = 64;
-/// Time for an author to send her message.
-const RECEIVE_WITHIN: Duration = Duration::from_secs(10);
-/// Longest random wait before a message is published. It protects anonymity: a first relay cannot tell which of the streams in that time has
-/// carried the message.
-const MAX_WAIT: Duration = Duration::from_secs(2);
+/// Most messages that wait for the program's validation. The oldest one then gets no answer.
+const MAX_VALIDATING: usize = 64;
 
-/// The messages that others want this node to publish. **Validate each first,** as you would one from a neighbour.
-///
-/// Poll it all the time. Dropping it withdraws the exit. It ends when the node shuts down.
-#[must_use = "dropping an exit withdraws it"]
-pub struct Exit {
-    messages: BoxStream<'static, Vec<u8>>,
-    _offer: Offer,
+/// Most rejected messages that an exit remembers. That is over four minutes at the default rate.
+const MAX_REJECTED: usize = 256;
+
+/// A message that gossipsub has got from this exit.
+#[derive(Debug)]
+pub(super) struct Admitted {
+    /// The made-up neighbour from which gossipsub thinks it has come.
+    pub(super) source: PeerId,
+    pub(super) flight: u64,
+    /// Identifies the message for this node's own author.
+    pub(super) digest: blake3::Hash,
 }
 
-impl fmt::Debug for Exit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Exit").finish_non_exhaustive()
-    }
+pub(super) struct Exit {
+    handle: Handle,
+    secret: [u8; 32],
+    is_on: bool,
+    contact: Option<Contact<PeerId>>,
+    offer: Option<Offer>,
+    limit: Limit,
+    rate: Bucket,
+    validating: VecDeque<Admitted>,
+    rejected: VecDeque<blake3::Hash>,
 }
 
 impl Exit {
-    pub(super) fn new(neblo: &Handle, announcement: Announcement, options: Options) -> Result<Self, Failure> {
+    /// Starts the exit. Returns it with what its node tells it.
+    pub(super) fn start(neblo: &Handle, options: Options) -> Result<(Self, mpsc::Receiver<ExitEvent>), Failure> {
+        let handle = neblo.clone().without_anonymity();
+        let secret = handle.derive_service_secret(&handle.service_seed, row::PREFIX);
         let limit = Limit { per_second: options.messages_per_second.into(), burst: options.burst.into() };
-        let rate = Mutex::new(Bucket::new(limit, neblo.shared.now()));
-        let intake = Arc::new(Intake { handle: neblo.clone(), max_len: options.max_message_len, limit, rate });
-        let taking = neblo.incoming_to(&announcement)?.map(move |stream| intake.clone().take(stream));
-        let messages = taking.buffer_unordered(MAX_HANDLED).filter_map(std::future::ready).fuse().boxed();
-        Ok(Self { messages, _offer: neblo.offer(announcement) })
-    }
-}
-
-impl Stream for Exit {
-    type Item = Vec<u8>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        self.messages.poll_next_unpin(cx)
-    }
-}
-
-struct Intake {
-    handle: Handle,
-    max_len: usize,
-    limit: Limit,
-    rate: Mutex<Bucket>,
-}
-
-impl Intake {
-    async fn take(self: Arc<Self>, stream: IncomingStream) -> Option<Vec<u8>> {
-        let clock = self.handle.clock();
-        let received = clock.timeout(RECEIVE_WITHIN, self.receive(stream)).await;
-        let received = received.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        let message = received.inspect_err(|error| tracing::debug!(%error, "an exit has taken no message")).ok()?;
-        let wait = self.handle.shared.rng.lock().random_range(Duration::ZERO..MAX_WAIT);
-        clock.sleep(wait).await;
-        Some(message)
+        let rate = Bucket::new(limit, handle.shared.now());
+        let events = handle.start_exit_service(secret)?;
+        let (validating, rejected) = (VecDeque::new(), VecDeque::new());
+        Ok((
+            Self {
+                handle,
+                secret,
+                is_on: options.is_exit,
+                contact: None,
+                offer: None,
+                limit,
+                rate,
+                validating,
+                rejected,
+            },
+            events,
+        ))
     }
 
-    async fn receive(&self, stream: IncomingStream) -> io::Result<Vec<u8>> {
-        let mut stream = stream.accept().await?;
-        let mut message = Vec::new();
-        (&mut stream).take((self.max_len as u64).saturating_add(1)).read_to_end(&mut message).await?;
-        // An author leaves a stream unused if that to another exit has opened sooner.
-        if message.is_empty() || message.len() > self.max_len {
-            return Err(io::Error::other("the message is empty or too long"));
+    pub(super) fn set_contact(&mut self, contact: Contact<PeerId>, topics: &BTreeSet<TopicHash>) {
+        self.contact = Some(contact);
+        self.announce(topics);
+    }
+
+    /// Replaces the row. A node that nobody can dial has none.
+    pub(super) fn announce(&mut self, topics: &BTreeSet<TopicHash>) {
+        let contact =
+            self.contact.as_ref().filter(|contact| self.is_on && contact.has_addresses() && !topics.is_empty());
+        self.offer = contact.map(|contact| {
+            let payload = row::encode(contact, topics.iter());
+            self.handle.offer(Announcement { secret: self.secret, payload, expiry_day: NO_EXPIRY })
+        });
+    }
+
+    /// Counts a message against the rate. Returns whether this exit takes it.
+    pub(super) fn take_message(&mut self) -> bool {
+        self.is_on && self.rate.take(self.handle.shared.now(), self.limit, 1)
+    }
+
+    pub(super) fn answer(&self, flight: u64, verdict: Verdict) {
+        self.handle.answer_exit_call(flight, verdict.encode());
+    }
+
+    pub(super) fn reject(&mut self, message: &Admitted) {
+        if self.rejected.len() >= MAX_REJECTED {
+            self.rejected.pop_front();
         }
-        if !self.rate.lock().take(self.handle.shared.now(), self.limit, 1) {
-            return Err(io::Error::other("the message is over the rate"));
+        self.rejected.push_back(message.digest);
+        self.answer(message.flight, Verdict::Invalid);
+    }
+
+    /// Answers a message that gossipsub has had before. It also remembers those that it has not forwarded.
+    pub(super) fn answer_repeat(&self, message: &Admitted) {
+        let verdict = if self.rejected.contains(&message.digest) {
+            Verdict::Invalid
+        } else if self.validating.iter().any(|earlier| earlier.digest == message.digest) {
+            Verdict::Unavailable
+        } else {
+            Verdict::Duplicate
+        };
+        self.answer(message.flight, verdict);
+    }
+
+    pub(super) fn await_validation(&mut self, message: Admitted) {
+        if self.validating.len() >= MAX_VALIDATING {
+            self.validating.pop_front();
         }
-        stream.write_all(&[ACCEPTED]).await?;
-        stream.flush().await?;
-        Ok(message)
+        self.validating.push_back(message);
+    }
+
+    /// Removes and returns the message that the program has validated, if it has come through this exit.
+    pub(super) fn take_validated(&mut self, source: &PeerId) -> Option<Admitted> {
+        let at = self.validating.iter().position(|message| message.source == *source)?;
+        self.validating.remove(at)
+    }
+}
+
+impl Drop for Exit {
+    fn drop(&mut self) {
+        self.handle.stop_exit_service();
     }
 }

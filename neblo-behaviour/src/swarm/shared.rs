@@ -98,6 +98,8 @@ pub(crate) struct Shared {
     /// It is up to date while anybody watches the node, or offers something.
     pub(crate) crowd: Mutex<Crowd>,
     pub(super) outdated_peers: Mutex<OutdatedPeers>,
+    /// Takes the calls to this node's exit.
+    pub(super) exit_service: Mutex<Option<futures::channel::mpsc::Sender<super::handle::ExitEvent>>>,
     /// Wakes the behaviour.
     pub(crate) waker: AtomicWaker,
     /// `None` once the behaviour has ended.
@@ -135,6 +137,7 @@ impl Shared {
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
             outdated_peers: Mutex::default(),
+            exit_service: Mutex::default(),
             migrates_data: AtomicBool::new(false),
             migrating: Mutex::default(),
             offers: Offers::new(config.clock.clone()).into(),

@@ -17,7 +17,7 @@ use futures::{FutureExt, StreamExt};
 use libp2p::core::transport::{DialOpts, ListenerId, PortUse, Transport};
 use libp2p::{core::Endpoint, identity::Keypair};
 use neblo_behaviour::swarm::{Announcement, LookupEvent};
-use neblo_behaviour::{Handle, State, gossip, net};
+use neblo_behaviour::{Handle, State, net};
 use serde_json::Value;
 use tempfile::tempdir;
 use tokio::net::{TcpListener, TcpStream};
@@ -264,7 +264,6 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
         let listener = program.listen("program").await?;
         listener.ready().await?;
         let program_service = listener.address();
-        let _exit = gossip::join(handle, "news", gossip::Options::default())?;
         let offer = &handle.offer(create_announcement(9));
         tokio::spawn(handle.answer(2000, async |question| Some(question)).await?);
         tokio::spawn(handle.serve("single", async |_| ()).await?);

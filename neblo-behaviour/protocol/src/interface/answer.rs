@@ -138,8 +138,8 @@ pub enum Failure {
     /// The node has left, but no other node has all of its data. The text says why.
     #[error("the node has left without handing all its data over: {0}")]
     DataLeftBehind(String),
-    /// Exits have got the message, and none has published it in time.
-    #[error("the message has not come back from the topic: it may be invalid or a duplicate, or the exits drop it")]
+    /// Exits may have got the message, and none has published it in time.
+    #[error("the message has not appeared in the topic: the exits or the relays drop it")]
     NotPublished,
     /// No known peer let this node join, and it has refused some because their release is too old for this network.
     #[error("known peers run a release that is too old for this network: their users must upgrade")]
@@ -150,6 +150,9 @@ pub enum Failure {
     /// Only leaders could answer a search, and its caller has not allowed to ask them.
     #[error("the catalogue is partial: allow asking leaders, who then read the words of the search")]
     PartialCatalogue,
+    /// The topic has had a message with the same id.
+    #[error("the topic has had this message already")]
+    AlreadyPublished,
 }
 
 impl Failure {
@@ -194,7 +197,7 @@ impl Failure {
             Self::NoReceiver | Self::NoCircle | Self::NoCatalogue => (ErrorKind::Unsupported, false),
             Self::Invalid(_) => (ErrorKind::InvalidInput, false),
             Self::StreamRefused(Refusal::Protocol) | Self::ClocksDiffer => (ErrorKind::InvalidData, false),
-            Self::AlreadySubscribed => (ErrorKind::AlreadyExists, false),
+            Self::AlreadySubscribed | Self::AlreadyPublished => (ErrorKind::AlreadyExists, false),
             Self::Left | Self::Closed | Self::NotPolled => (ErrorKind::NetworkDown, false),
         }
     }

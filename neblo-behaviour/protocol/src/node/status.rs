@@ -6,6 +6,7 @@ use crate::client::AnonymitySet;
 use crate::connectivity::Route;
 use crate::context::Peer;
 use crate::directory::Directory;
+use crate::flight::Flights;
 use crate::interface::{Details, Failure, Purpose, Status, Token};
 use crate::link::Links;
 use crate::messaging::Messaging;
@@ -65,6 +66,12 @@ impl<P: Peer> Node<P> {
     #[doc(hidden)]
     pub fn messages(&self) -> &Messaging<P> {
         &self.messaging
+    }
+
+    /// Returns the part for flights.
+    #[doc(hidden)]
+    pub fn flights(&self) -> &Flights<P> {
+        &self.flights
     }
 
     /// Returns the long links.

@@ -13,7 +13,7 @@ use super::{Behaviour, Mode};
 use crate::swarm::callbacks::{Arrival, Position};
 use crate::swarm::counters::count;
 use crate::swarm::event::{Event, LookupEvent};
-use crate::swarm::handle::{DirectoryEvent, Pending, Request};
+use crate::swarm::handle::{DirectoryEvent, ExitEvent, Pending, Request};
 
 /// Unanswered commands. Further ones fail with `Overloaded`.
 const MAX_PENDING: usize = 4096;
@@ -291,6 +291,23 @@ impl Behaviour {
             NodeEvent::ClientMode(is_client) => Event::ModeChanged(if is_client { Mode::Client } else { Mode::Server }),
             NodeEvent::KnownPeerDropped(peer) => Event::KnownPeerDropped(peer),
             NodeEvent::MustUpgrade(peer) => return self.shared.outdated_peers.lock().record(self.timers.now(), peer),
+            NodeEvent::ExitContact(contact) => {
+                // A cloned sender has a slot of its own, so the event fits even into a full queue.
+                if let Some(mut service) = self.shared.exit_service.lock().clone() {
+                    let _has_ended = service.try_send(ExitEvent::Contact(contact));
+                }
+                return;
+            }
+            NodeEvent::ExitCalled { flight, payload } => {
+                let mut service = self.shared.exit_service.lock();
+                if service
+                    .as_mut()
+                    .is_none_or(|service| service.try_send(ExitEvent::Called { flight, payload }).is_err())
+                {
+                    count(&self.shared.counters.application_dropped);
+                }
+                return;
+            }
             NodeEvent::Parting(peer) => return self.on_parting(peer),
             NodeEvent::ConnectionClaimed(peer) => return self.disown_connections(peer),
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },

@@ -6,6 +6,7 @@
 //! | listens for connections, and dials | `crate::net` |
 //! | posts to a circle, and reads its posts | `crate::topic`, `posts` |
 //! | serves a name or link, and opens others | `service`, `service_link`, `open` |
+//! | publishes in its gossipsub | `crate::gossip`, `exits` |
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
 //! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
@@ -59,6 +60,7 @@ mod circle;
 mod commands;
 mod directory;
 mod exact_index;
+mod exits;
 mod incoming;
 mod known_peers;
 mod race;
@@ -90,6 +92,7 @@ pub use self::watcher::{Snapshot, States, Watcher};
 
 pub(crate) use self::commands::{MAX_COMMANDS, Pending, Request};
 pub(crate) use self::directory::DirectoryQueue;
+pub(crate) use self::exits::ExitEvent;
 pub(crate) use self::incoming::IncomingQueues;
 pub(crate) use self::membership::{FAREWELL_TIMEOUT, group_by_peer};
 pub(crate) use self::service::NO_EXPIRY;
@@ -121,7 +124,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// | post to a whole circle, and read | [`topic`](Self::topic) |
 /// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
 /// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
-/// | publish in your own gossipsub, anonymously | [`gossip::join`](crate::gossip::join) |
+/// | publish in your own gossipsub, anonymously | [`gossip::Behaviour`](crate::gossip::Behaviour) |
 /// | keep values on the ring | [`Store`](crate::store::Store) |
 /// | go on among fewer than four people, whom the user trusts | [`allow_weak_anonymity`](Self::allow_weak_anonymity) |
 /// | follow the node's state | [`states`](Self::states), or [`watch`](Self::watch) for members and sleeps too |

@@ -4,14 +4,13 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::join_all;
 use libp2p::PeerId;
 use libp2p::gossipsub::{self, IdentTopic, MessageAuthenticity, MessageId, ValidationMode};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use neblo_behaviour::gossip::{self, Author, Exit};
-use neblo_behaviour::swarm::Purpose;
+use neblo_behaviour::gossip::{self, Author};
+use neblo_behaviour::internal::derive_relay_seed;
 use neblo_testing::{Node, Testnet};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -37,7 +36,7 @@ pub(crate) const WAYS: [Way; 3] = [Way::Plain, Way::Stem, Way::Neblo];
 
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviours {
-    gossipsub: gossipsub::Behaviour,
+    gossipsub: gossip::Behaviour,
     neblo: neblo_behaviour::Behaviour,
 }
 
@@ -49,14 +48,12 @@ pub(crate) struct Arrival {
     pub(crate) from: usize,
 }
 
-/// The stream that has carried a message to its exit.
+/// The flight that has carried a message to its exit.
 #[derive(Clone, Debug)]
-pub(crate) struct Stream {
-    pub(crate) sent_at: Duration,
-    pub(crate) published_at: Duration,
-    pub(crate) first_relay: usize,
-    /// The exit, its first relays and both leaders. Each of them can tell which exit a stream leads to.
-    pub(crate) linkers: Vec<usize>,
+pub(crate) struct Flight {
+    /// The relays after the author.
+    pub(crate) relays: Vec<usize>,
+    pub(crate) exit: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -67,10 +64,16 @@ pub(crate) struct Message {
     pub(crate) arrivals: Vec<Arrival>,
     /// Number of the arrivals that belong to the stem.
     pub(crate) stem_hops: usize,
-    pub(crate) stream: Option<Stream>,
+    pub(crate) flight: Option<Flight>,
 }
 
 impl Message {
+    /// Returns the node that has handed it to gossipsub.
+    pub(crate) fn find_publisher(&self) -> usize {
+        let end_of_stem = self.arrivals[..self.stem_hops].last().map(|arrival| arrival.node);
+        self.flight.as_ref().map(|flight| flight.exit).or(end_of_stem).unwrap_or(self.author)
+    }
+
     /// Returns the time until half of the subscribers have had it.
     pub(crate) fn measure_delay(&self) -> Duration {
         let by_gossip = &self.arrivals[self.stem_hops..];
@@ -78,11 +81,19 @@ impl Message {
     }
 }
 
+/// A node's neighbourhood.
+pub(crate) struct Place {
+    /// The nodes among which it draws its relays, with itself.
+    pub(crate) pool: Vec<usize>,
+    /// The relays after it.
+    pub(crate) relays: Vec<usize>,
+}
+
 #[derive(Default)]
 struct Log {
     arrivals: Vec<Arrival>,
-    /// The first exit that has published it, and when.
-    exit: Option<(usize, Duration)>,
+    /// The first exit that has got it.
+    exit: Option<usize>,
 }
 
 pub(crate) struct Network {
@@ -95,17 +106,16 @@ pub(crate) struct Network {
     logs: RefCell<Vec<Log>>,
 }
 
-/// The heartbeat follows the real clock, so it is off. The mesh forms when peers subscribe, and stays as it is. A publisher sends only to its
-/// mesh, which makes plain gossipsub harder to trace than with the default.
-fn create_gossipsub() -> gossipsub::Behaviour {
+/// Apart from the ids, these are gossipsub's defaults. The heartbeat follows the real clock, so it is off. The mesh forms when peers subscribe.
+fn create_gossipsub(neblo: &neblo_behaviour::Behaviour) -> gossip::Behaviour {
     let never = Duration::from_secs(24 * 3600);
     let config = gossipsub::ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         .message_id_fn(|message| MessageId::new(&message.data[MESSAGE_LEN - 8..]))
-        .flood_publish(false)
         .heartbeat_initial_delay(never)
         .build();
-    gossipsub::Behaviour::new(MessageAuthenticity::Anonymous, config.expect("the settings fit")).expect("so do these")
+    let config = config.expect("the settings fit");
+    gossip::Behaviour::new(&neblo.handle(), MessageAuthenticity::Anonymous, config).expect("they are safe")
 }
 
 fn read_number(data: &[u8]) -> usize {
@@ -114,8 +124,9 @@ fn read_number(data: &[u8]) -> usize {
 
 impl Network {
     /// Places the nodes in a square, so that one-way delays lie between 10 and 150 ms.
-    pub(crate) async fn start(net: &Testnet, count: usize, rng: &mut StdRng) -> (Self, Vec<Exit>) {
-        let nodes = net.start_nodes_with(count, |_, neblo| Behaviours { gossipsub: create_gossipsub(), neblo }).await;
+    pub(crate) async fn start(net: &Testnet, count: usize, rng: &mut StdRng) -> Self {
+        let nodes =
+            net.start_nodes_with(count, |_, neblo| Behaviours { gossipsub: create_gossipsub(&neblo), neblo }).await;
         let places: Vec<[f64; 2]> = (0..count).map(|_| rng.random()).collect();
         let measure = |one: &[f64; 2], other: &[f64; 2]| (one[0] - other[0]).hypot(one[1] - other[1]);
         let to_delay = |distance: f64| Duration::from_millis(10 + (100.0 * distance) as u64);
@@ -131,18 +142,15 @@ impl Network {
             }
         }
         net.advance(Duration::from_secs(60)).await;
-        let (mut authors, mut exits) = (Vec::new(), Vec::new());
+        let mut authors = Vec::new();
         for node in &nodes {
             let subscribed =
                 node.with_swarm(|swarm| swarm.behaviour_mut().gossipsub.subscribe(&IdentTopic::new(TOPIC)));
             subscribed.expect("no filter refuses the topic");
-            let (author, exit) =
-                gossip::join(node.handle(), TOPIC, gossip::Options::default()).expect("the name is short");
-            authors.push(author);
-            exits.push(exit);
+            authors.push(node.with_swarm(|swarm| swarm.behaviour().gossipsub.author()));
         }
         let numbers = nodes.iter().enumerate().map(|(number, node)| (node.peer_id(), number)).collect();
-        (Self { net: net.clone(), nodes, numbers, authors, delays, logs: RefCell::default() }, exits)
+        Self { net: net.clone(), nodes, numbers, authors, delays, logs: RefCell::default() }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -150,11 +158,8 @@ impl Network {
     }
 
     /// Runs the programs of all nodes.
-    pub(crate) async fn run(&self, exits: Vec<Exit>) {
-        let programs = exits.into_iter().enumerate().map(|(number, exit)| async move {
-            tokio::join!(self.keep_receiving(number), self.keep_publishing(number, exit));
-        });
-        join_all(programs).await;
+    pub(crate) async fn run(&self) {
+        join_all((0..self.size()).map(|node| self.keep_receiving(node))).await;
     }
 
     async fn keep_receiving(&self, node: usize) {
@@ -162,18 +167,11 @@ impl Network {
             if let SwarmEvent::Behaviour(BehavioursEvent::Gossipsub(event)) = event
                 && let gossipsub::Event::Message { message, propagation_source, .. } = event
             {
-                let arrival = Arrival { at: self.net.elapsed(), node, from: self.numbers[&propagation_source] };
-                self.logs.borrow_mut()[read_number(&message.data)].arrivals.push(arrival);
-                self.authors[node].record_seen(&message.data);
-            }
-        }
-    }
-
-    async fn keep_publishing(&self, node: usize, mut exit: Exit) {
-        while let Some(data) = exit.next().await {
-            if self.publish_at(node, &data) {
-                self.logs.borrow_mut()[read_number(&data)].exit.get_or_insert((node, self.net.elapsed()));
-                self.authors[node].record_seen(&data);
+                let log = &mut self.logs.borrow_mut()[read_number(&message.data)];
+                match self.numbers.get(&propagation_source) {
+                    Some(from) => log.arrivals.push(Arrival { at: self.net.elapsed(), node, from: *from }),
+                    None => log.exit = log.exit.or(Some(node)),
+                }
             }
         }
     }
@@ -184,39 +182,40 @@ impl Network {
             .is_ok()
     }
 
-    fn find_first_relay(&self, node: usize, purpose: Purpose) -> Option<usize> {
-        let link = self.nodes[node].with_swarm(|swarm| swarm.behaviour().neblo.node().paths().first_link(purpose));
-        link.map(|(peer, _)| self.numbers[&peer])
+    /// Lists the relays of a node's flights.
+    fn list_relays(&self, node: usize) -> Vec<usize> {
+        let seed = derive_relay_seed(self.nodes[node].handle(), 0);
+        let relays = self.nodes[node].with_swarm(|swarm| {
+            let node = swarm.behaviour().neblo.node();
+            node.flights().pick_lasting_relays(&node.subgroups().people(), &seed, PeerId::random())
+        });
+        relays.expect("each node has neighbours").iter().map(|relay| self.numbers[&relay.contact.peer]).collect()
     }
 
-    /// Lists the first relay of each node.
-    pub(crate) fn list_first_relays(&self) -> Vec<Option<usize>> {
-        let find = |node| {
-            self.find_first_relay(node, Purpose::Downloading).or(self.find_first_relay(node, Purpose::Publishing))
+    /// Lists what the observers know of each node's place.
+    pub(crate) fn list_places(&self) -> Vec<Place> {
+        let describe = |node: usize| {
+            let pool: Vec<_> =
+                self.nodes[node].with_swarm(|swarm| swarm.behaviour().neblo.node().flights().list_pool().collect());
+            Place { pool: pool.iter().map(|peer| self.numbers[peer]).collect(), relays: self.list_relays(node) }
         };
-        (0..self.size()).map(find).collect()
+        (0..self.size()).map(describe).collect()
     }
 
-    /// Returns the leader at the end of a node's paths. A leader has its own as a guest of another.
-    fn find_leader(&self, node: usize) -> Option<usize> {
-        self.nodes[node].with_swarm(|swarm| {
-            let subgroups = swarm.behaviour().neblo.node().subgroups();
-            let leader = subgroups.guest().or(subgroups.home())?.leader()?;
-            Some(self.numbers[&leader.contact.peer])
-        })
-    }
-
-    /// Publishes a new message, and returns its story once it has spread.
-    pub(crate) async fn publish(&self, way: Way, author: usize) -> Message {
+    /// Publishes a new message, and returns its story once it has spread. `written_at` selects the stem's epoch.
+    pub(crate) async fn publish(&self, way: Way, author: usize, written_at: Duration) -> Message {
         let (number, began) = (self.logs.borrow().len(), self.net.elapsed());
         self.logs.borrow_mut().push(Log::default());
         let data = format!("{number:0MESSAGE_LEN$}").into_bytes();
-        let mut message = Message { author, began, arrivals: Vec::new(), stem_hops: 0, stream: None };
+        let mut message = Message { author, began, arrivals: Vec::new(), stem_hops: 0, flight: None };
         if way == Way::Neblo {
-            message.stream = Some(self.publish_through_exit(author, number, data).await);
+            message.flight = Some(self.publish_through_exit(author, number, data).await);
         } else {
-            let stem =
-                if way == Way::Stem { list_stem(self.net.seed(), began, self.size(), author) } else { vec![author] };
+            let stem = if way == Way::Stem {
+                list_stem(self.net.seed(), written_at, self.size(), author)
+            } else {
+                vec![author]
+            };
             for (from, node) in stem.iter().copied().zip(stem.iter().copied().skip(1)) {
                 sleep(self.delays[from][node]).await;
                 message.arrivals.push(Arrival { at: self.net.elapsed(), node, from });
@@ -229,14 +228,10 @@ impl Network {
         message
     }
 
-    async fn publish_through_exit(&self, author: usize, number: usize, data: Vec<u8>) -> Stream {
-        let published = self.authors[author].publish(data).await.expect("a calm network publishes");
-        let sent_at = self.net.elapsed() - self.net.clock().elapsed(published.sent_at.expect("each message is new"));
-        let (exit, published_at) = self.logs.borrow()[number].exit.expect("an exit has published it");
-        let first_relay = self.find_first_relay(author, Purpose::Downloading).expect("the path still stands");
-        let exits_relays =
-            [Purpose::Publishing, Purpose::PublishingAgain].map(|purpose| self.find_first_relay(exit, purpose));
-        let linkers = [Some(exit), self.find_leader(exit), self.find_leader(author)].into_iter().chain(exits_relays);
-        Stream { sent_at, published_at, first_relay, linkers: linkers.flatten().collect() }
+    async fn publish_through_exit(&self, author: usize, number: usize, data: Vec<u8>) -> Flight {
+        self.authors[author].publish(IdentTopic::new(TOPIC), data).await.expect("a calm network publishes");
+        // Its program may not have read the event yet.
+        sleep(Duration::from_millis(1)).await;
+        Flight { relays: self.list_relays(author), exit: self.logs.borrow()[number].exit.expect("an exit has got it") }
     }
 }

@@ -1,7 +1,11 @@
 //! A program's messages hide their sender.
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
-use neblo_behaviour::OverlayAddr;
+use libp2p::gossipsub::{IdentTopic, MessageAuthenticity};
+use libp2p::swarm::NetworkBehaviour;
+use neblo_behaviour::{OverlayAddr, gossip};
 
 use super::*;
 
@@ -80,5 +84,43 @@ fn a_thousand_large_questions_at_once_all_get_their_answer() {
         let failures: Vec<_> = join_all((0..1_000).map(ask)).await.into_iter().filter_map(Result::err).collect();
         println!("they took {:?}", net.elapsed() - began);
         assert_eq!(failures, []);
+    });
+}
+
+#[derive(NetworkBehaviour)]
+struct WithGossip {
+    gossipsub: gossip::Behaviour,
+    neblo: neblo_behaviour::Behaviour,
+}
+
+/// The leader's table says over which path each row has come.
+#[test]
+fn what_names_a_node_shares_no_path_and_no_key_with_what_hides_it() {
+    run(async |net| {
+        let compose = |neblo: neblo_behaviour::Behaviour| {
+            let signed = MessageAuthenticity::Signed(libp2p::identity::Keypair::generate_ed25519());
+            let mut gossipsub = gossip::Behaviour::new(&neblo.handle(), signed, Default::default()).unwrap();
+            gossipsub.subscribe(&IdentTopic::new("news")).unwrap();
+            WithGossip { gossipsub, neblo }
+        };
+        let nodes = net.start_nodes_with(5, move |_, neblo| compose(neblo)).await;
+        let mut listeners = Vec::new();
+        for node in &nodes {
+            listeners.push(node.handle().listen("hidden").await.unwrap());
+            listeners.push(node.handle().clone().without_anonymity().listen("open").await.unwrap());
+        }
+        let catalogue = nodes[0].handle().catalogue();
+        net.wait_until(async || catalogue.list().len() == 3 * nodes.len()).await;
+        let keys: BTreeSet<_> = catalogue.list().iter().map(|row| row.key).collect();
+        assert_eq!(keys.len(), 3 * nodes.len());
+
+        let list_rows =
+            |node: &Node<WithGossip>| node.with_swarm(|swarm| swarm.behaviour().neblo.node().directory().list_rows());
+        let rows = nodes.iter().flat_map(list_rows);
+        let (hidden, open): (Vec<_>, Vec<_>) =
+            rows.partition(|(_, payload, _)| payload.windows(6).any(|part| part == b"hidden"));
+        assert_eq!((hidden.len(), open.len()), (nodes.len(), 2 * nodes.len()));
+        let open_ends: Vec<_> = open.into_iter().flat_map(|(.., ends)| ends).collect();
+        assert!(hidden.iter().all(|(.., ends)| !ends.is_empty() && ends.iter().all(|end| !open_ends.contains(end))));
     });
 }

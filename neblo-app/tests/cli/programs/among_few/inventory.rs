@@ -34,8 +34,7 @@ const BUILT_ON_PROBED: &str = "
     behaviour Finder: look_up collect
     behaviour Race: run
     behaviour Connector: new
-    behaviour Behaviour: new
-    behaviour gossip: join
+    behaviour Behaviour: new with_options
     behaviour Author: publish
 ";
 
