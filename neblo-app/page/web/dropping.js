@@ -40,8 +40,13 @@ async function listEntry(entry, path) {
 export function gatherAlbum(sources, name, least) {
   const pictures = sources.filter(source => isPicture(source) || (!source.isFolder && findRole(source)));
   if (!pictures.some(isPicture) || pictures.length < least) return sources;
+  return [makeAlbum(pictures, name), ...sources.filter(source => !pictures.includes(source))];
+}
+
+/** Puts loose files into a folder of this name. */
+export function makeAlbum(sources, name) {
   const list = async () => {
-    const [files, taken] = [(await Promise.all(pictures.map(source => source.list()))).flat(), new Set()];
+    const [files, taken] = [(await Promise.all(sources.map(source => source.list()))).flat(), new Set()];
     return files.map(({ path, file }) => {
       const { stem, ending } = splitName(path);
       for (let number = 2; taken.has(path.toLowerCase()); number++) path = `${stem} (${number})${ending}`;
@@ -49,7 +54,7 @@ export function gatherAlbum(sources, name, least) {
       return { path: `${name}/${path}`, file };
     });
   };
-  return [{ name, isFolder: true, isAlbum: true, list }, ...sources.filter(source => !pictures.includes(source))];
+  return { name, isFolder: true, isAlbum: true, list };
 }
 
 /** Reads the choice in a file input. */

@@ -5,6 +5,7 @@ pub(crate) mod keeper;
 pub(crate) mod kept_copy;
 pub(crate) mod lease;
 pub(crate) mod previews;
+pub(crate) mod publisher;
 pub(crate) mod revocation;
 pub(crate) mod signed;
 pub(crate) mod unlisted;

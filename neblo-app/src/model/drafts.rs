@@ -20,6 +20,16 @@ pub(crate) struct DraftFile {
     pub(crate) modified: Option<u64>,
 }
 
+/// The files of a draft whose names a dropped folder has too.
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Namesakes {
+    /// Texts and documents. They replace those in the folder.
+    pub(crate) replacing: Vec<String>,
+    /// All other files. One that differs gets a number, and both stay.
+    pub(crate) numbered: Vec<String>,
+}
+
 /// The content that others would get.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -178,6 +178,25 @@ pub(crate) struct ListedTransfer {
     /// The latest conflict between a version and the user's own files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) note: Option<String>,
+    /// Whether it waits for something that nobody shares any more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unshared: bool,
+    /// For a failed folder whose other files are in place: the number of files that it lacks.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) left_out: usize,
+}
+
+fn is_zero(number: &usize) -> bool {
+    *number == 0
+}
+
+/// A complete download that its user has moved or deleted, wholly or in part.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct MissingDownload {
+    pub(crate) id: u64,
+    /// The files that its folder lacks. Empty if the download itself is gone.
+    pub(crate) files: Vec<String>,
 }
 
 /// State of a transfer.
@@ -207,7 +226,8 @@ pub(crate) struct TransferId {
     pub(crate) id: u64,
 }
 
-/// Asks for downloads into the user's folder for them. If another file has the name, the node keeps both.
+/// Asks for downloads into the user's folder for them. If another file has the name, the node keeps both. A folder that the user has
+/// from the same publisher gets what it lacks.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct WishRequest {
@@ -227,4 +247,6 @@ pub(crate) struct ListedWish {
     pub(crate) problem: Option<ApiProblem>,
     /// Whether the node has stopped trying.
     pub(crate) has_failed: bool,
+    /// Whether it waits for something that nobody shares any more.
+    pub(crate) is_unshared: bool,
 }

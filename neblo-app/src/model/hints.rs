@@ -110,7 +110,6 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::AskLeaders => "add --ask-leaders; other computers then read your words, but not who typed them".into(),
         NextStep::SearchAgain => "search again: neblo search".into(),
         NextStep::ListFolder { link } => format!("see what is there: neblo list {link}"),
-        NextStep::GetNewVersion { link } => format!("fetch the new version: neblo get {link}"),
         NextStep::ChooseName => "choose another name with -o".into(),
         NextStep::ChooseNameOrOverwrite => "choose another name with -o, or replace it with --overwrite".into(),
         NextStep::ChooseNameOrAcceptHidden => "choose a name yourself with -o NAME, or accept this one with --hidden".into(),

@@ -80,7 +80,8 @@ pub struct PublishRequest {
     /// Take back the earlier version with this name. For a draft, that is the folder of this name that was dropped before.
     #[serde(default)]
     pub(crate) replace: bool,
-    /// For a draft: replace the dropped folder of this name, but keep its files. A new file whose name is taken gets a number.
+    /// For a draft: replace the dropped folder of this name, but keep its files. A document replaces one of the same name. Any other file
+    /// whose name is taken gets a number.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) add: bool,
     /// Accept that it is on another drive than the last version, and that the files which are missing there are gone.
@@ -227,8 +228,14 @@ pub(crate) struct ListedPublication {
     /// Whether only those find it who have the link.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unlisted: bool,
-    /// The link to give to people. If the node publishes each new version, it leads to the latest one.
+    /// The link to give to people. It is the `follow_link` if the node publishes each new version, and for a folder that was dropped.
     pub(crate) share_link: String,
+    /// The link that leads to the latest version. Each folder has one, and each file that is followed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) follow_link: Option<String>,
+    /// Whether its folder has got files that this version lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_new_files: bool,
     /// Whether its drive has not answered in time, so that nobody knows if it has changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) drive_silent: bool,

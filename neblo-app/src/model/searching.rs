@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{problem::Problem, storage::index::Order};
+use crate::{formats::metadata::publisher::Publisher, problem::Problem, storage::index::Order};
 
 /// `neblo search`: the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,12 +52,12 @@ pub(crate) struct CommandSearchEvent {
     /// For a hit: the day from which on it is shared, in days since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) since_day: Option<u32>,
-    /// For a hit: whether another one says that it is a newer version.
+    /// For a hit: whether all who share it have a newer version.
     #[serde(default)]
     pub(crate) is_outdated: bool,
-    /// For a hit: the roots of the earlier versions that it says it replaces.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) replaces: Vec<String>,
+    /// For a hit: the folder that it is, or that it lies in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) folder: Option<SharedFolder>,
     /// For a hit: whether a keeper that is here has it.
     #[serde(default)]
     pub(crate) is_kept: bool,
@@ -80,7 +80,7 @@ impl From<SearchEvent> for CommandSearchEvent {
             event,
             since_day: None,
             is_outdated: false,
-            replaces: Vec::new(),
+            folder: None,
             is_kept: false,
             inside: None,
             first_files: Vec::new(),
@@ -146,6 +146,33 @@ pub struct SearchHit {
     pub link: String,
     /// Tags, by key.
     pub tags: std::collections::BTreeMap<String, String>,
+}
+
+/// A folder that a search has found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct SharedFolder {
+    pub(crate) link: String,
+    pub(crate) name: String,
+    /// The size of all its files.
+    pub(crate) size: u64,
+    pub(crate) root: String,
+    /// The link that leads to its latest version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) follow_link: Option<String>,
+    /// It is empty if several people share the folder.
+    #[serde(default)]
+    pub(crate) publisher: Publisher,
+}
+
+/// What has become of such a folder.
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FolderState {
+    /// Whether the node knows that nobody shares this version any more.
+    pub(crate) is_unshared: bool,
+    /// The version with which its publisher has replaced it.
+    pub(crate) newer: Option<SharedFolder>,
 }
 
 /// Asks for the plain link of the latest version.

@@ -82,8 +82,6 @@ pub(crate) enum NextStep {
     SearchAgain,
     /// Look into the folder of this link.
     ListFolder { link: String },
-    /// Download this link in its place.
-    GetNewVersion { link: String },
 
     /// Give the download another name.
     ChooseName,

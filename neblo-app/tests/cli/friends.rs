@@ -46,7 +46,7 @@ fn friends_share_every_day() {
     let mut members = (1..net.nodes.len()).filter(|number| is_member(&statuses[*number]));
     let (founder, guest) = (members.next().expect("a member"), members.next().expect("another member"));
     one_photo_is_taken_from_a_folder(&net, &net.nodes[founder], &net.nodes[guest]);
-    an_old_link_leads_to_the_new_version(&net, &net.nodes[founder], &net.nodes[guest]);
+    an_old_link_says_that_its_file_has_changed(&net, &net.nodes[founder], &net.nodes[guest]);
     a_followed_folder_replaces_its_last_version(&net, &net.nodes[founder], &net.nodes[guest]);
     a_download_waits_for_its_publisher(&mut net, founder, guest);
 }
@@ -83,7 +83,7 @@ fn one_photo_is_taken_from_a_folder(net: &Net, founder: &Node, guest: &Node) {
     founder.run(&["unpublish", &link]).expect(0);
 }
 
-fn an_old_link_leads_to_the_new_version(net: &Net, founder: &Node, guest: &Node) {
+fn an_old_link_says_that_its_file_has_changed(net: &Net, founder: &Node, guest: &Node) {
     let (letter, to) = (net.path("letter.txt"), net.path("letter of a friend.txt"));
     write(&letter, "dear all");
     let old = founder.publish(&letter, &["--tag", "year=2026"]);
@@ -97,7 +97,8 @@ fn an_old_link_leads_to_the_new_version(net: &Net, founder: &Node, guest: &Node)
         (guest.run(&["search", "tag:year=2026", "--allow-weak"]).code == Some(0)).then_some(())
     });
     let said = get(guest, &old, &to).expect(4).stderr;
-    assert!(said.contains(new.trim()), "{new} is not in {said}");
+    // Nothing proves that the new version is by the publisher of the link.
+    assert!(said.contains("ask for a new link") && !said.contains(new.trim()), "{said}");
     assert!(!to.exists());
     get(guest, new.trim(), &to).expect(0);
     assert_eq!(fs::read_to_string(&to).unwrap(), "dear all, bring cake");
@@ -119,8 +120,9 @@ fn a_followed_folder_replaces_its_last_version(net: &Net, founder: &Node, guest:
         let albums: Vec<_> = listed.into_iter().filter(|it| it["name"] == "album").collect();
         (albums.len() == 1 && albums[0]["link"] != old.as_str()).then(|| albums[0]["link"].as_str().unwrap().to_owned())
     });
-    wait_until(SOON, "the old link leads to it", || {
-        get(guest, &old, &net.path("old album")).stderr.contains("the new version: neblo get").then_some(())
+    wait_until(SOON, "others see only the new version", || {
+        let hits = guest.run(&["search", "album", "--json", "--allow-weak"]).json();
+        (hits.len() == 1 && hits[0]["link"] == now.as_str()).then_some(())
     });
     get(guest, &now, &to).expect(0);
     assert_eq!(fs::read_dir(&to).unwrap().count(), 2);

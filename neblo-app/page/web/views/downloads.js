@@ -22,15 +22,19 @@ const OPENED = ['photo', 'video', 'music', 'document'];
 const words = texts.downloads;
 const isActive = transfer => ['searching', 'running', 'waiting'].includes(transfer.state);
 export const countActive = () => state.transfers.filter(isActive).length + state.wishes.filter(it => !it.has_failed).length;
-const isMissing = transfer => state['transfers/missing'].includes(transfer.id);
+const isMissing = transfer => missing.get(transfer.id)?.count === 0;
 
 /** Recent progress of each running download. */
 const samples = new Map();
 /** The downloads by their roots, and by their places in a folder. */
 let known = new Map();
 let wishes = new Map();
+/** What the user has removed of each download: the `count` of files, and their `paths` with the folders above them. A count of 0 means all. */
+let missing = new Map();
 let wereActive = new Set();
 let arrivals = { names: [], at: -Infinity };
+
+const listPathsAbove = path => path.split('/').map((_, depth, names) => names.slice(0, depth + 1).join('/'));
 
 listen('poll', () => {
   const now = performance.now();
@@ -41,19 +45,22 @@ listen('poll', () => {
     if (stage === 'done' && wereActive.has(id)) arrivals = { names: [...(now - arrivals.at < NOTICE_FOR ? arrivals.names : []), name], at: now };
   }
   wereActive = new Set(state.transfers.filter(isActive).map(it => it.id));
+  missing = new Map(state['transfers/missing'].map(({ id, files }) => [id, { count: files.length, paths: new Set(files.flatMap(listPathsAbove)) }]));
   const present = state.transfers.filter(it => it.state !== 'cancelled' && !isMissing(it));
   known = new Map(present.flatMap(it => [it.root, it.inside?.join('/')].filter(Boolean).map(key => [key, it])));
   wishes = new Map(state.wishes.map(wish => [wish.target, wish]));
 });
 
-export const findWish = item => wishes.get(item.target);
+/** Returns the link with which the page gets an item. */
+export const findTarget = item => item.latest ?? item.target;
+export const findWish = item => wishes.get(findTarget(item));
 
 /** Finds the download of an item, or the complete download of a folder around it. */
 export function findTransfer({ root, folderRoot, path }) {
   if (!known.size || root) return known.get(root);
   const parts = [folderRoot, ...path.split('/')];
   const around = parts.map((_, depth) => known.get(parts.slice(0, depth + 1).join('/')));
-  const whole = around.slice(0, -1).find(it => it?.state === 'done');
+  const whole = around.slice(0, -1).find((it, depth) => it?.state === 'done' && !missing.get(it.id)?.paths.has(parts.slice(depth + 1).join('/')));
   return around.at(-1) ?? (whole && { ...whole, isAround: true });
 }
 
@@ -72,6 +79,9 @@ function describeRate(transfer) {
   const rate = (1000 * (last.done - first.done)) / (last.at - first.at);
   return [words.rate(formatSize(rate)), words.left(formatDuration((transfer.total - transfer.done) / rate))];
 }
+
+const unsharedFact = () => h('span.warn', {}, words.unshared);
+const unsharedNote = () => h('p.note', {}, words.unsharedNote);
 
 /** The facts, buttons and bar of a download. */
 function describe(transfer, kind) {
@@ -92,7 +102,16 @@ function describe(transfer, kind) {
       transfer.follow && button(words.unfollow, call('cancel'), { look: 'quiet', place, about: name }),
     ];
     const note = transfer.note && h('p.note', {}, formatSentence(transfer.note));
-    return { facts: [h('span.good', {}, words.done), transfer.follow && words.following], actions, question: open.panel, below: [open.panel, note, problemAt(place)] };
+    const lacking = missing.get(id)?.count;
+    return { facts: [lacking ? h('span.warn', {}, words.someMissing(lacking)) : h('span.good', {}, words.done), transfer.follow && words.following], actions, question: open.panel, below: [open.panel, note, problemAt(place)] };
+  }
+  if (transfer.left_out) {
+    const actions = [
+      button(words.retry, call('resume'), { place, about: name }),
+      button(words.showFolder, call('show', { folder: true }), { look: 'quiet', about: name }),
+      iconButton(words.forget, 'close', call('forget'), name),
+    ];
+    return { facts: [h('span.warn', {}, words.partlyDone(transfer.left_out))], actions, below: [reason && h('p.note', {}, formatSentence(reason)), problemAt(place)] };
   }
   const amount = total > 0 && words.amount(formatSize(done), formatSize(total));
   const cancel = askFirst(place, { label: words.cancel, about: name, question: words.cancelQuestion, work: call('cancel') });
@@ -104,14 +123,15 @@ function describe(transfer, kind) {
     : button(reason === PAUSED ? words.resume : words.retry, call('resume'), { key: 'toggle', symbol: 'play', place, about: name });
   return {
     hasAmount: Boolean(amount),
-    facts: [stage, amount, ...describeRate(transfer)],
+    facts: [transfer.is_unshared ? unsharedFact() : stage, amount, ...describeRate(transfer)],
     actions: [toggle, cancel.button],
-    below: [bar, why, cancel.panel, problemAt(place)],
+    below: [bar, transfer.is_unshared ? unsharedNote() : why, cancel.panel, problemAt(place)],
   };
 }
 
-function describeWish({ target, problem, has_failed: hasFailed }, name) {
+function describeWish({ target, problem, has_failed: hasFailed, is_unshared: isUnshared }, name) {
   const remove = iconButton(hasFailed ? words.forget : words.cancel, 'close', () => act(target, () => post('/v1/wishes/remove', target)), name);
+  if (isUnshared) return { facts: [unsharedFact()], actions: remove, below: unsharedNote() };
   if (hasFailed) return { actions: [button(words.retry, () => download([target]), { about: name }), remove], below: showProblem(problem) };
   const why = problem && h('p.note', {}, formatSentence(problem.message), ' ', words.goesOn);
   return { facts: [problem ? words.stages.waiting : words.asking], actions: remove, below: why };
@@ -119,10 +139,13 @@ function describeWish({ target, problem, has_failed: hasFailed }, name) {
 
 /** The facts, buttons and bar for an item of a list. */
 export function describeItem(item, label = words.get) {
-  const [{ target, name }, transfer, wish] = [item, findTransfer(item), findWish(item)];
-  if (transfer) return describe(transfer, findKind(name, item.isFolder));
-  if (wish) return describeWish(wish, name);
-  return { actions: item.isOwn ? h('span.badge', {}, words.own) : button(label, () => download(listParts(item).map(it => it.target)), { symbol: 'down', about: name }) };
+  const [{ name }, transfer, wish] = [item, findTransfer(item), findWish(item)];
+  const get = !item.isUnshared && button(label, () => download(listParts(item).map(findTarget)), { symbol: 'down', about: name });
+  const lacksFiles = transfer && !transfer.isAround && missing.has(transfer.id);
+  if (wish && (!transfer || lacksFiles)) return describeWish(wish, name);
+  if (!transfer) return { actions: item.isOwn ? h('span.badge', {}, words.own) : get };
+  const shown = describe(transfer, findKind(name, item.isFolder));
+  return lacksFiles ? { ...shown, actions: [get, shown.actions] } : shown;
 }
 
 export function noticeOfArrivals() {

@@ -1,9 +1,10 @@
 // Drafts: files that are not shared yet. Nothing leaves the computer until the user has seen what friends will get.
 // A draft from the chooser has a `path`, and stays where it is. A browser does not tell where a dropped file is, so the node gets a copy.
 
+import { isPicture } from '../albums.js';
 import { post, postForm, put, stream } from '../api.js';
 import { h } from '../dom.js';
-import { gatherAlbum } from '../dropping.js';
+import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
 import { act, findProblem, isRunning, nameNetwork, redraw, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
@@ -24,18 +25,30 @@ let turn = Promise.resolve();
 /** Does one thing after the other. */
 const queue = work => (turn = turn.then(work, work));
 
+const listAlbums = () => state.publications.filter(it => it.collection && it.is_dropped);
+const isLoosePicture = draft => !draft.path && isPicture(draft);
+
 /** Finds the publication that a draft replaces. */
 function findEarlier({ path, name, isFolder }) {
-  const isSame = it => (path ? (it.original ?? it.path) === path : isFolder && it.collection && it.name === name.trim() && it.is_dropped);
-  return state.publications.findLast(isSame);
+  if (path) return state.publications.findLast(it => (it.original ?? it.path) === path);
+  const albums = isFolder ? listAlbums() : [];
+  return albums.findLast(it => it.name === name.trim()) ?? albums.findLast(it => it.name.toLowerCase() === name.trim().toLowerCase());
+}
+
+/** Puts new photos into an album, together with a single one that waits. */
+function gatherPictures(sources) {
+  const name = words.albumName(new Date());
+  const waiting = sources.some(isPicture) ? drafts.filter(it => isLoosePicture(it) && !it.isSharing) : [];
+  waiting.forEach(discard);
+  // One photo is enough for an album that is there.
+  const hasAlbum = findEarlier({ name, isFolder: true }) || drafts.some(it => it.isAlbum && it.name === name);
+  return gatherAlbum([...waiting, ...sources], name, hasAlbum ? 1 : 2);
 }
 
 export function addDrafts(sources) {
   if (!sources.length) return;
-  const name = words.albumName(new Date());
-  // One photo is enough for an album that is there.
-  for (const source of sources[0].path ? sources : gatherAlbum(sources, name, findEarlier({ name, isFolder: true }) ? 1 : 2)) {
-    const draft = { ...source, place: `draft ${++count}`, request: new AbortController(), done: 0, total: 0, chosen: {} };
+  for (const source of sources[0].path ? sources : gatherPictures(sources)) {
+    const draft = { ...source, place: `draft-${++count}`, request: new AbortController(), done: 0, total: 0, chosen: {} };
     drafts.push(draft);
     queue(() => act(draft.place, async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)))));
   }
@@ -101,9 +114,10 @@ function publish(draft) {
   const { path, name, request: { signal }, preview } = draft;
   // Only a switch that the user has seen and changed ends an earlier choice for privacy.
   const endings = findEarlier(draft) && { listed: draft.chosen.unlisted === false, copies: draft.chosen.copies };
-  const options = { path, name: name.trim(), unlisted, follow, no_clean: !clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
+  const options = { path, name: (!path && findEarlier(draft)?.name) || name.trim(), unlisted, follow, no_clean: !clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
   if (later || 'later' in draft.chosen) options.later = later;
   if (clean && (findEarlier(draft) || 'keepTime' in draft.chosen)) options.keep_time = keepTime;
+  draft.isSharing = true;
   return act(draft.place, async () => {
     if (!path && !add && findEarlier(draft)) await confirmLoss({ replace: { draft: draft.id, name: options.name } });
     Object.assign(draft, { done: 0, total: 0 });
@@ -116,7 +130,7 @@ function publish(draft) {
       }
     });
     drafts = drafts.filter(it => it !== draft);
-  });
+  }).finally(() => ((draft.isSharing = false), redraw()));
 }
 
 function discard(draft) {
@@ -163,10 +177,35 @@ function describeStage(draft) {
   const { preview, place, files, copied } = draft;
   if (findProblem(place)) return words.notShared;
   if (!preview) return copied < files ? words.copying(copied, files) : words.checking;
-  return isRunning(place) && (state.status.ready ? words.sharing : words.waiting);
+  return draft.isSharing && (state.status.ready ? words.sharing : words.waiting);
+}
+
+/** Offers to put a single photo or film into an album. */
+function albumChoice(draft) {
+  const names = [...new Set([...listAlbums().map(it => it.name).toReversed(), words.albumName(new Date())])];
+  const onchange = event => (discard(draft), addDrafts([makeAlbum([draft], event.target.value)]));
+  return h('p', {}, h('select', { 'aria-label': words.albumChoice, onchange, disabled: draft.isSharing },
+    h('option', { value: '' }, words.albumChoice), names.map(name => h('option', { value: name }, name))));
+}
+
+/** An album that leaves the list gets another key, because everybody has seen its old one. */
+const keepsLinks = (draft, earlier) => earlier.follow_link && (earlier.unlisted || !readChoices(draft).unlisted);
+
+/** Says what adding a draft does to the earlier album. The node names the files that both have. */
+function describeAddition(draft, earlier) {
+  if (draft.namesakes?.link !== earlier.link) {
+    const namesakes = (draft.namesakes = { link: earlier.link, replacing: [], numbered: [] });
+    post(`/v1/drafts/${draft.id}/namesakes`, earlier.name).then(found => (Object.assign(namesakes, found), redraw()), () => {});
+  }
+  const { replacing, numbered } = draft.namesakes;
+  return [
+    replacing.length > 0 && h('p.warning', {}, words.replacing, ' ', h('bdi', {}, replacing.join(', '))),
+    numbered.length > 0 && h('p.note', {}, words.numbered, ' ', h('bdi', {}, numbered.join(', '))),
+  ];
 }
 
 function draftRow(draft) {
+  const earlier = draft.preview && findEarlier(draft);
   const { name, place, preview, done, total } = draft;
   const kind = findKind(name, draft.isFolder);
   const oninput = event => ((draft.name = event.target.value), redraw());
@@ -174,7 +213,7 @@ function draftRow(draft) {
   return row({
     key: place,
     kind,
-    title: draft.isAlbum && preview ? h('input.album', { value: name, oninput, 'aria-label': words.albumField }) : fileName(name),
+    title: draft.isAlbum && preview ? [h('input.album', { value: name, oninput, list: place, 'aria-label': words.albumField }), h('datalist', { id: place }, listAlbums().map(it => h('option', { value: it.name })))] : fileName(name),
     details: facts(preview && [texts.kinds[kind], draft.isFolder && words.files(preview.files), formatSize(preview.size), draft.path ? words.inPlace : words.asCopy], describeStage(draft)),
     actions: [
       preview && button(words.share, () => publish(draft), { look: 'main', place, about: name }),
@@ -185,7 +224,9 @@ function draftRow(draft) {
       preview?.warnings.map(warn),
       isCleaned && leftOutList(preview.left_out, words.willLeaveOut, true),
       isCleaned && preview.untried > 0 && h('p.warning', {}, words.untried(preview.untried)),
-      preview && findEarlier(draft) && !readChoices(draft).add && h('p.warning', {}, words.replaces),
+      earlier && (readChoices(draft).add ? describeAddition(draft, earlier) : h('p.warning', {}, words.replaces)),
+      earlier && h('p.note', {}, keepsLinks(draft, earlier) ? words.linksLeadOn : texts.share.linksEnd),
+      preview && isLoosePicture(draft) && albumChoice(draft),
       preview && switches(draft),
       problemAt(place),
     ],

@@ -9,7 +9,7 @@ import { remember } from '../seen.js';
 import { listen, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { button, empty, facts, icon, showProblem } from '../widgets.js';
-import { describeItem } from './downloads.js';
+import { describeItem, findTransfer } from './downloads.js';
 import { findList, showItems, toolbar } from './items.js';
 
 /** Pauses before the page asks again when the photos were taken. Their publisher may still be reading them. */
@@ -25,14 +25,18 @@ export function openFolder(folder, path = []) {
   queueMicrotask(() => document.querySelector('h1')?.focus({ preventScroll: true }));
 }
 
-/** Moves the open folder to the version that has replaced it. `listed` has the latest versions of all that is shared. */
-export function moveToNewVersion(listed) {
+/** Asks whether the open folder is still shared, and moves on to the version that has replaced it. */
+async function checkState(opened) {
+  if (opened.isAsking) return;
+  opened.isAsking = true;
+  const answer = await post('/v1/folder/state', opened.shared).catch(() => null);
+  opened.isAsking = false;
   const { folder, viewed, ...place } = findPlace();
-  if (!folder || listed.some(it => it.root === folder.root)) return;
-  const newer = listed.find(it => it.collection && it.name === folder.name && it.replaces?.includes(folder.root));
-  if (!newer) return;
-  const { link, name, size, root, is_kept: isKept } = newer;
-  replacePlace({ ...place, folder: { link, name, size, root, isKept }, viewed: viewed?.replace(folder.link, () => link) });
+  if (!answer || folder?.link !== opened.link) return;
+  const { newer, is_unshared: isUnshared } = answer;
+  if (newer) return replacePlace({ ...place, folder: newer, viewed: viewed?.replace(folder.link, () => newer.link) });
+  opened.isUnshared = isUnshared;
+  redraw();
 }
 
 async function loadTimes(folder) {
@@ -65,7 +69,7 @@ async function load(folder) {
 }
 
 listen('forget', () => (open = null));
-listen('poll', () => open && open.link === findPlace().folder?.link && load(open));
+listen('poll', () => open && open.link === findPlace().folder?.link && (load(open), checkState(open)));
 
 /** Lists the files and folders at a path. A filter or a search lists the files of all levels below it. */
 function listItems(place, kind) {
@@ -91,15 +95,21 @@ function listItems(place, kind) {
   return Object.assign(open, { signature, items: [...items.values()] }).items;
 }
 
-export function folderView(place) {
+export function folderView(place, isKept) {
   const { folder, path } = place;
-  if (open?.link !== folder.link) load((open = { ...folder, files: [], typed: '', asksAt: 0, pause: FIRST_PAUSE }));
+  if (open?.link !== folder.link) {
+    open = { ...folder, shared: folder, files: [], typed: '', asksAt: 0, pause: FIRST_PAUSE };
+    load(open);
+    checkState(open);
+  }
+  const { isUnshared } = open;
   const list = findList(`${folder.name}/${path.join('/')}`, open.times?.size ? 'taken' : 'name');
-  const [count, items] = showItems(list, listItems(place, list.kind), true);
   const name = path.at(-1) ?? folder.name;
   const inner = path.join('/');
-  const whole = inner ? { target: joinLink(folder.link, inner), folderRoot: folder.root, path: inner } : { target: folder.link, root: folder.root };
-  const shown = describeItem({ ...whole, name, isFolder: true, isOwn: state.publications.some(it => it.root === folder.root) }, words.getAll);
+  const all = listItems(place, list.kind);
+  const [count, items] = showItems(list, isUnshared ? all.filter(item => findTransfer(item)?.state === 'done') : all, true, `${folder.link}/${inner}`);
+  const whole = inner ? { target: joinLink(folder.link, inner), folderRoot: folder.root, path: inner } : { target: folder.link, latest: folder.follow_link, root: folder.root };
+  const shown = describeItem({ ...whole, name, isFolder: true, isUnshared, isOwn: state.publications.some(it => it.root === folder.root) }, words.getAll);
   const crumb = (label, depth) => [icon('chevron'), button(label, () => openFolder(folder, path.slice(0, depth)), { look: 'quiet' })];
   const oninput = event => ((open.typed = event.target.value), redraw());
   return [
@@ -107,15 +117,16 @@ export function folderView(place) {
     h('header.heading', {},
       h('div', {},
         h('h1', { tabindex: -1 }, h('bdi', {}, name)),
-        facts(!inner && [words.files(open.files.length), formatSize(folder.size)], folder.isKept ? h('span.good', {}, texts.look.kept) : words.notKept, shown.facts)),
+        facts(!inner && [words.files(open.files.length), formatSize(folder.size)], !isUnshared && (isKept ? h('span.good', {}, texts.look.kept) : words.notKept), shown.facts)),
       h('div.actions', {}, shown.actions)),
     shown.below,
     h('form.search', { class: 'narrow', role: 'search', onsubmit: event => event.preventDefault() },
       icon('search'), h('input', { type: 'search', value: open.typed, oninput, placeholder: words.field, 'aria-label': words.field, autocomplete: 'off' })),
     toolbar(list),
     showProblem(open.problem),
-    !open.isWhole && !open.problem && h('p.note', { role: 'status' }, open.trouble ? words.away : words.opening),
+    isUnshared && h('p.warning', { role: 'status' }, count > 0 ? words.unsharedWithCopy : words.unshared),
+    !isUnshared && !open.isWhole && !open.problem && h('p.note', { role: 'status' }, open.trouble ? words.away : words.opening),
     items,
-    open.isWhole && count === 0 && empty('folder', open.files.length ? texts.look.noMatch : words.empty, ''),
+    !isUnshared && open.isWhole && count === 0 && empty('folder', open.files.length ? texts.look.noMatch : words.empty, ''),
   ];
 }

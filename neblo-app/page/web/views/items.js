@@ -1,6 +1,6 @@
 // A list of friends' files and folders: its filter and order, rows and a grid of photos and films, and the ticks that get several at once.
 // An item has `target`, `name`, `size` and `isFolder`. In a folder it has `folderRoot` and `path`, elsewhere `root`.
-// A folder may have the target of its `cover`, and a photo the time when it was `taken`.
+// An item may have the target of its `cover`, a folder the link to its `latest` version, and a photo the time when it was `taken`.
 
 import { findPart, isPicture, joinParts, listParts } from '../albums.js';
 import { h } from '../dom.js';
@@ -9,7 +9,7 @@ import { locateThumbnail, thumbnail } from '../media.js';
 import { listen, redraw } from '../state.js';
 import { texts } from '../texts.js';
 import { button, facts, fileName, icon, problemAt, row } from '../widgets.js';
-import { describeItem, describeKind, download, findTransfer, findWish } from './downloads.js';
+import { describeItem, describeKind, download, findTarget, findTransfer, findWish } from './downloads.js';
 import { openViewer, viewerDialog } from './viewer.js';
 
 /** Items that are added when the user scrolls near the end. */
@@ -27,6 +27,8 @@ const lists = new Map();
 listen('forget', () => [...lists.keys()].filter(Boolean).forEach(name => lists.delete(name)));
 const ticked = new Map();
 let lastTicked = null;
+/** The place at which the user has set these ticks. */
+let tickedAt = null;
 /** The last description of each item that is not being downloaded. Drawing thousands again each second would slow the page. */
 const drawn = new WeakMap();
 
@@ -116,7 +118,7 @@ function tickBar(all) {
   if (!ticked.size) return null;
   const files = [...ticked.values()].flatMap(listParts);
   const size = files.reduce((sum, item) => sum + item.size, 0);
-  const get = async () => (await download(files.map(item => item.target))) && (ticked.clear(), redraw());
+  const get = async () => (await download(files.map(findTarget))) && (ticked.clear(), redraw());
   return h('div.ticks', { role: 'group', 'aria-label': words.ticks },
     h('p', { role: 'status' }, h('strong', {}, words.ticked(ticked.size)), ' ', formatSize(size)),
     button(words.tickAll, () => (all.forEach(item => item.isOwn || ticked.set(item.target, item)), redraw()), { look: 'quiet' }),
@@ -124,8 +126,10 @@ function tickBar(all) {
     button(words.get, get, { look: 'main', symbol: 'down', place: 'download' }));
 }
 
-/** Returns the number of items that pass the filter, and their description. */
-export function showItems(list, items, hasGrid) {
+/** Returns the number of items that pass the filter, and their description. Ticks last while the user stays at one `place`. */
+export function showItems(list, items, hasGrid, place) {
+  if (place !== tickedAt) ticked.clear();
+  tickedAt = place;
   const { above, tiles, below, all } = arrange(list, items, hasGrid);
   const draw = (look, describe, some, before) =>
     some.length > 0 && list.shown > before && h(look, { key: some === below ? 'below' : look }, some.slice(0, list.shown - before).map(item => drawOnce(describe, item, list)));

@@ -4,12 +4,12 @@
 import { stream } from '../api.js';
 import { h } from '../dom.js';
 import { byName, findKind, fold, formatDay, writeKindQuery } from '../format.js';
-import { findPlace } from '../places.js';
+import { findPlace, replacePlace } from '../places.js';
 import { remember } from '../seen.js';
 import { act, isRunning, listen, redraw, state } from '../state.js';
 import { texts } from '../texts.js';
 import { button, empty, heading, icon, problemAt } from '../widgets.js';
-import { folderView, moveToNewVersion, openFolder } from './folder.js';
+import { folderView, openFolder } from './folder.js';
 import { findList, showItems, toolbar } from './items.js';
 import { linkRows, readPasted, useLinks } from './links.js';
 
@@ -107,15 +107,17 @@ listen('poll', () => {
 });
 
 function describeHit(hit) {
-  const { link, name, size, root, collection, inside, since_day: day, is_kept: isKept } = hit;
+  const { link, name, size, root, collection, folder, inside, since_day: day, is_kept: isKept } = hit;
   const tags = Object.entries(hit.tags).slice(0, 3).map(([key, value]) => h('bdi.tag', {}, `${key}: ${value}`));
+  const above = inside?.split('/').slice(1);
+  const place = inside && h('button.place', { type: 'button', onclick: () => openFolder(folder, above) }, h('bdi', {}, words.inside(inside)));
   return {
-    ...(inside ? { folderRoot: root, path: [...inside.split('/').slice(1), name].join('/') } : { root }),
+    ...(inside ? { folderRoot: root, path: [...above, name].join('/') } : { root, latest: folder?.follow_link }),
     // Without the whole catalogue, leaders would be asked for each cover.
-    cover: collection && everything.isAtHome && link,
+    cover: (collection || (inside && findKind(name) === 'photo')) && everything.isAtHome && link,
     target: link, name, size, day, isFolder: collection, isOwn: isOwn(hit), isNew: !inside && !isOwn(hit) && isNew(root),
-    facts: [inside && h('bdi', {}, words.inside(inside)), day && formatDay(day), isKept && h('span.good', {}, words.kept), ...tags],
-    open: () => openFolder({ link, name, size, root, isKept }),
+    facts: [place, day && formatDay(day), isKept && h('span.good', {}, words.kept), ...tags],
+    open: () => openFolder(folder),
   };
 }
 
@@ -139,6 +141,8 @@ function onpaste({ target: { value, selectionStart, selectionEnd }, clipboardDat
 
 /** Searches only once the node has found no link, so that no link or code is taken for words. */
 function oninput({ target: { value }, inputType }) {
+  // A reload forgets the search, and with it the hit that was in the viewer.
+  if (findPlace().viewed) replacePlace({});
   typed = value;
   reading = readPasted((inputType === 'insertFromPaste' && withLineBreaks) || value).then(pasted => {
     if (typed !== value) return;
@@ -171,7 +175,7 @@ function results() {
   if (!everything?.hits.length && !state.status.ready) return empty('friends', words.waiting, words.waitingNext);
   if (!everything) return listProblem ? empty('moon', words.noAnswer, words.noAnswerNext) : empty('search', words.loading, '');
   const query = writeQuery();
-  const [count, items] = showItems(list, listItems(query), list.kind === 'photo');
+  const [count, items] = showItems(list, listItems(query), list.kind === 'photo', '');
   const mayAsk = everything.isCut && !everything.isAtHome && query && asked?.query !== query;
   const explainNone = () => {
     if (read.typed !== typed || (query && narrowed?.query !== query)) return empty('search', words.loading, '');
@@ -189,8 +193,8 @@ function results() {
 }
 
 export function lookView() {
-  moveToNewVersion(everything?.hits ?? []);
-  if (findPlace().folder) return folderView(findPlace());
+  const { folder } = findPlace();
+  if (folder) return folderView(findPlace(), everything?.hits.some(hit => hit.root === folder.root && hit.is_kept));
   return [
     heading(texts.views.look, state.status.keepers > 0 ? words.leadWithKeepers : words.lead),
     h('form.search', { key: 'everything', role: 'search', onsubmit: submit },

@@ -2,7 +2,7 @@
 
 import { post, stream } from '../api.js';
 import { h } from '../dom.js';
-import { readChosen } from '../dropping.js';
+import { makeAlbum, readChosen } from '../dropping.js';
 import { findKind, formatDate, formatSentence, formatSize } from '../format.js';
 import { act, state } from '../state.js';
 import { texts } from '../texts.js';
@@ -19,6 +19,21 @@ const WARN_BEFORE = 7 * 86_400_000;
 /** Copies that keepers serve although the user has stopped sharing them. */
 let stillKept = [];
 
+/** The album for which the user chooses files, if any. */
+let growing = null;
+
+function chooseFiles(album) {
+  growing = album;
+  document.querySelector('.drop input').click();
+}
+
+function addChosen(event) {
+  const sources = readChosen(event.target);
+  addDrafts(growing && sources.length ? [makeAlbum(sources, growing)] : sources);
+  growing = null;
+  scrollTo(0, 0);
+}
+
 async function unpublish(link, later) {
   stillKept = stillKept.concat((await post('/v1/unpublish', { target: link, later })).still_kept ?? []);
 }
@@ -34,8 +49,8 @@ function choosers() {
   const inPlace = async () => addDrafts([await choosePath(words.chooseTitle, true)].filter(Boolean));
   return [
     button(words.chooseFolder, inPlace, { look: 'main' }),
-    button(words.chooseFiles, event => event.currentTarget.nextSibling.click()),
-    h('input', { type: 'file', hidden: true, multiple: true, onchange: event => addDrafts(readChosen(event.target)) }),
+    button(words.chooseFiles, () => chooseFiles(null)),
+    h('input', { type: 'file', hidden: true, multiple: true, onchange: addChosen }),
   ];
 }
 
@@ -43,7 +58,7 @@ function publicationRow(publication) {
   const { link, name, reason, copies, kept_until: keptUntil, state: stage } = publication;
   const path = publication.original ?? publication.path;
   const [kind, place] = [findKind(name, publication.collection), `publication ${link}`];
-  const tools = linkTools(publication.share_link, name);
+  const tools = linkTools(publication.follow_link ?? publication.share_link, name);
   const question = publication.is_dropped ? words.stopDropped : words.stopQuestion;
   const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, orders: { unpublish: [link] }, work: () => act(place, () => unpublish(link, later)) });
   const stop = publication.later ? askToStop(place, words.stopLater, words.stopLaterNote, true) : askToStop(place, words.stop, '');
@@ -51,6 +66,10 @@ function publicationRow(publication) {
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
   const isPartly = stage === 'offered' && reason;
   const why = isPartly ? words.partly : (words.why[stage]?.(path) ?? (reason && formatSentence(reason)));
+  const hasChanged = stage === 'changed' || isPartly;
+  const needsRenewal = (hasChanged || publication.has_new_files) && !publication.follow;
+  const renewal = needsRenewal && [!hasChanged && words.hasNewFiles, !publication.follow_link && words.linksEnd].filter(Boolean).join(' ');
+  const addPhotos = publication.is_dropped && publication.collection && button(words.addPhotos, () => chooseFiles(name), { about: name });
   const endsSoon = keptUntil * 86_400_000 < Date.now() + WARN_BEFORE;
   return row({
     key: link,
@@ -58,8 +77,8 @@ function publicationRow(publication) {
     title: fileName(name),
     details: facts(texts.kinds[kind], formatSize(publication.size), h('span', { class: MOODS[stage] }, publication.appears_at && stage === 'offered' ? words.appears(new Date(publication.appears_at * 1000)) : words.stages[stage]), publication.follow && words.follows,
       publication.unlisted && words.unlisted, publication.is_cleaned && words.cleaned, publication.keeps_time && words.withTime, state.status.keepers > 0 && words.copies(copies), keptUntil && words.keptUntil(formatDate(keptUntil))),
-    actions: [(stage === 'changed' || isPartly) && !publication.follow ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && tools.buttons, stop.button, stopNow?.button],
-    below: [why && h('p.note', {}, why), revealsNote(publication), leftOutList(publication.left_out, words.leftOut), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, stopNow?.panel, problemAt(place)],
+    actions: [needsRenewal ? button(words.renew, renew, { look: 'main', place, about: name }) : stage !== 'missing' && [addPhotos, tools.buttons], stop.button, stopNow?.button],
+    below: [why && h('p.note', {}, why), renewal && h('p.note', {}, renewal), revealsNote(publication), leftOutList(publication.left_out, words.leftOut), endsSoon && h('p.note', {}, words.endsSoon(formatDate(keptUntil))), publication.note && h('p.note', {}, formatSentence(publication.note)), tools.panel, stop.panel, stopNow?.panel, problemAt(place)],
   });
 }
 

@@ -9,17 +9,23 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Metadata, MetadataError,
-    lease::to_keypair,
+    lease::{to_keypair, verify},
     versions::{KEY, SIGNED, tag_of},
 };
 use crate::formats::{
-    codes::{follow::FollowKey, link::Kind},
+    codes::{
+        follow::FollowKey,
+        link::{Kind, parse_root},
+    },
     query::Query,
     root::Root,
 };
 
 /// Keeps a signature from counting for anything else.
 const DOMAIN: &[u8] = b"neblo 1 signed version";
+const PREVIEWS_DOMAIN: &[u8] = b"neblo 1 signed previews";
+/// The key of the tag with which previews are signed. It sorts after the tag that names their folder, which must be the first.
+const SIGNATURE: &str = "signature";
 /// The numbers of a day begin at the day times this.
 const NUMBERS_PER_DAY: u64 = 1 << 20;
 /// Seconds in a day.
@@ -68,6 +74,25 @@ impl Signer {
         metadata.tags.extend([tag_of(KEY, &key), (tag_of(SIGNED, &key).0, format!("{} {signature}", self.number))]);
         metadata.encode().map(drop)
     }
+
+    /// Signs the previews of a version.
+    pub(crate) fn sign_previews(&self, previews: &mut Metadata) {
+        let Some(statement) = write_previews_statement(previews) else { return };
+        let signature = hex::encode(to_keypair(self.secret).sign(&statement));
+        previews.tags.insert(SIGNATURE.to_owned(), format!("{} {signature}", hex::encode(self.key())));
+    }
+}
+
+/// Returns the key that has signed these previews.
+pub(super) fn find_previews_signer(previews: &Metadata) -> Option<FollowKey> {
+    let (key, signature) = previews.tags.get(SIGNATURE)?.split_once(' ')?;
+    let key = parse_root(key).ok()?;
+    let signature = hex::decode(signature).ok()?.try_into().ok()?;
+    if verify(&key, &write_previews_statement(previews)?, &signature) { Some(key) } else { None }
+}
+
+fn write_previews_statement(previews: &Metadata) -> Option<Vec<u8>> {
+    Some([PREVIEWS_DOMAIN, &previews.find_previewed()?, &previews.root, &previews.len.to_be_bytes()].concat())
 }
 
 /// Asks for the versions that name `key`.

@@ -1,10 +1,14 @@
-//! Leads people who have the link of an earlier version to the latest one.
+//! Leads from an earlier version to the latest one.
 //!
 //! The latest version has a tag for each earlier one, because leaders of all releases find tags. While a source has
 //! changed and is not shared again yet, its publisher announces the old root without a name, and refuses to serve it.
 
 use super::{MAX_TAGS, Metadata};
-use crate::formats::{codes::link::parse_root, query::Query, root::Root};
+use crate::formats::{
+    codes::{follow::FollowKey, link::parse_root},
+    query::Query,
+    root::Root,
+};
 
 /// Most earlier versions with a tag. They take an eighth of the metadata.
 pub(crate) const MAX_EARLIER: usize = 12;
@@ -30,6 +34,11 @@ pub(crate) fn is_version_tag(key: &str) -> bool {
         .is_some_and(|half| half.len() == size_of::<Root>() && !half.contains(' '))
 }
 
+/// Whether it is one of the two tags of a signed version.
+pub(super) fn is_signed_tag(key: &str) -> bool {
+    is_version_tag(key) && !key.starts_with(REPLACES)
+}
+
 /// Asks for the versions that replace `earlier`.
 pub(crate) fn find_newer(earlier: &Root) -> Query {
     let (key, value) = tag_of(REPLACES, earlier);
@@ -47,15 +56,19 @@ impl Metadata {
         }
     }
 
-    /// The roots of earlier versions.
-    pub(crate) fn earlier(&self) -> impl Iterator<Item = Root> {
-        let halves = self.tags.iter().filter_map(|(key, value)| Some((key.strip_prefix(REPLACES)?, value)));
+    fn read_tags(&self, prefix: &'static str) -> impl Iterator<Item = [u8; 32]> {
+        let halves = self.tags.iter().filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value)));
         halves.filter_map(|(first, second)| parse_root(&format!("{first}{second}")).ok())
     }
 
-    /// Whether it is a newer version of `earlier`.
+    /// Returns the key that it names as its signer.
+    pub(crate) fn find_follow_key(&self) -> Option<FollowKey> {
+        self.read_tags(KEY).next()
+    }
+
+    /// Whether it says that it is a newer version of `earlier`. Only its [signatures](super::publisher::Signatures) prove that.
     pub(crate) fn replaces(&self, earlier: &Root) -> bool {
-        self.root != *earlier && self.earlier().any(|root| root == *earlier)
+        self.root != *earlier && self.read_tags(REPLACES).any(|root| root == *earlier)
     }
 
     /// The announcement while the source has changed. A search for words does not find it.

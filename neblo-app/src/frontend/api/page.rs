@@ -12,7 +12,7 @@ use multer::{Constraints, Multipart, SizeLimit};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DraftFile, NewDraft, NodeNeed, Preview, PublishEvent, PublishRequest, TransferId, WishRequest,
+    DraftFile, Namesakes, NewDraft, NodeNeed, Preview, PublishEvent, PublishRequest, TransferId, WishRequest,
     requests::{OptionalJson, read_query},
     responses::{Answer, Events, stream_worded_events},
 };
@@ -113,6 +113,14 @@ pub(super) async fn show(
 
 pub(super) async fn begin_draft(State(service): State<Service>, Json(request): Json<NewDraft>) -> Answer<u32> {
     Ok(Json(service.publications.begin_draft(&request.name).await?))
+}
+
+pub(super) async fn list_namesakes(
+    State(service): State<Service>,
+    Path(draft): Path<u32>,
+    Json(album): Json<String>,
+) -> Answer<Namesakes> {
+    Ok(Json(service.publications.list_namesakes(draft, &album).await?))
 }
 
 pub(super) async fn add_to_draft(

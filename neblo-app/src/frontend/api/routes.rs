@@ -11,10 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CodeRequest, CommandSearchEvent, ConnectEvent, ConnectRequest, ExposeRequest, Exposed, FolderListing,
-    FolderRequest, GetEvent, GetRequest, Invitation, InviteRequest, KeepRequest, KeeperStatus, KeptConnection,
-    KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer, ListedWish, NodeNeed,
-    Paths, Peer, Preferences, PublishEvent, PublishRequest, RefuseRequest, SearchRequest, Transfer, TransferId,
-    UnexposeRequest, UnpublishRequest, chooser, page, programs, requests,
+    FolderRequest, FolderState, GetEvent, GetRequest, Invitation, InviteRequest, KeepRequest, KeeperStatus,
+    KeptConnection, KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer,
+    ListedWish, MissingDownload, NodeNeed, Paths, Peer, Preferences, PublishEvent, PublishRequest, RefuseRequest,
+    SearchRequest, SharedFolder, Transfer, TransferId, UnexposeRequest, UnpublishRequest, chooser, page, programs,
+    requests,
     responses::{Answer, ErrorResponse, Events, stream_events, stream_worded_events},
     typed, viewing,
 };
@@ -125,6 +126,7 @@ routes! {
     put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
     post "/v1/drafts/{draft}/files" page::add_all_to_draft: "Adds small files to a draft. Each part is named like the query of a single file",
     post "/v1/drafts/{draft}/preview" page::preview_draft: "Says what a draft would share",
+    post "/v1/drafts/{draft}/namesakes" page::list_namesakes: "Names the files of a draft that the dropped folder with the name in the body has too",
     post "/v1/drafts/{draft}/publish" page::publish_draft: "Publishes a draft",
     post "/v1/drafts/{draft}/discard" page::discard_draft: "Deletes a draft",
 
@@ -139,6 +141,7 @@ routes! {
     post "/v1/folder" folder: "Lists the files of a shared folder",
 
     post "/v1/folder/known" known_files: "Lists them at once, as far as the node knows them",
+    post "/v1/folder/state" check_folder: "Says whether a folder is still shared, and names its newer version",
     get "/v1/view" viewing::view: "Sends a photo, film, song, text or PDF, or a range of it, without saving it",
     get "/v1/thumbnail" viewing::thumbnail: "Sends the thumbnail of a photo in a folder, or the cover of a folder",
     get "/v1/picture" viewing::picture: "Sends a photo as a JPEG that fills a screen. Few browsers show HEIC itself",
@@ -152,7 +155,7 @@ routes! {
     post "/v1/follow" follow: "Downloads each version of a `neblo-follow:` link",
     post "/v1/download-folder" page::create_download_folder: "Creates the user's folder for downloads, and returns its path",
     get "/v1/transfers" transfers: "Lists the downloads",
-    get "/v1/transfers/missing" missing_transfers: "Lists the complete downloads that are no longer at their places",
+    get "/v1/transfers/missing" missing_transfers: "Lists the complete downloads that are no longer at their places, or lack files",
     post "/v1/transfers/stop" stop: "Stops a download, and keeps its data",
     post "/v1/transfers/resume" page::resume: "Resumes a stopped download",
     post "/v1/transfers/cancel" cancel: "Stops a download, and deletes its data",
@@ -408,6 +411,10 @@ async fn known_files(State(service): State<Service>, Json(target): Json<String>)
     Ok(Json(service.downloads.list_known_files(&target).await?))
 }
 
+async fn check_folder(State(service): State<Service>, Json(folder): Json<SharedFolder>) -> Answer<FolderState> {
+    Ok(Json(service.search.check_folder(folder).await?))
+}
+
 async fn wishes(State(service): State<Service>) -> Json<Vec<ListedWish>> {
     Json(service.downloads.list_pending())
 }
@@ -416,7 +423,7 @@ async fn remove_pending(State(service): State<Service>, Json(target): Json<Strin
     Ok(Json(service.downloads.remove_pending(&target).await?))
 }
 
-async fn missing_transfers(State(service): State<Service>) -> Answer<Vec<u64>> {
+async fn missing_transfers(State(service): State<Service>) -> Answer<Vec<MissingDownload>> {
     Ok(Json(service.downloads.list_missing().await?))
 }
 

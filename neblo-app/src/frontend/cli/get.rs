@@ -27,7 +27,7 @@ use super::{
 use crate::{
     formats::codes::{
         follow::FollowLink,
-        link::{Target, Wanted, find_links, guess_wrapped_path},
+        link::{Kind, Link, Target, Wanted, find_links, guess_wrapped_path},
     },
     frontend::{
         api::{Client, GetEvent, GetRequest, TransferState, cut_off},
@@ -122,8 +122,9 @@ impl Get {
                 _ => Err(Problem::usage("--follow needs one neblo-follow: link").hint("run a command for each")),
             };
         }
+        let mut targets: Vec<_> = targets.into_iter().map(|wanted| (wanted, None)).collect();
         for text in &texts {
-            targets.push(read_wanted(env, text, self.allow_weak).await?);
+            targets.push((read_wanted(env, text, self.allow_weak).await?, FollowLink::find(text)?));
         }
         if targets.len() > 1 && !into.is_dir() {
             return Err(Problem::usage(format!("{} is not a folder, but you gave several links", into.display()))
@@ -131,8 +132,8 @@ impl Get {
         }
         let mut batch = Batch::new(env.out, targets.len());
         let mut warned = Vec::new();
-        for target in &targets {
-            let fetched = self.fetch(env, target, &into, &mut warned).await;
+        for (target, follow_link) in &targets {
+            let fetched = self.fetch(env, (target, follow_link.as_ref()), &into, &mut warned).await;
             batch.record(name_target(target), fetched)?;
         }
         batch.finish("downloaded", "see the messages above, then run the same command again")
@@ -165,7 +166,14 @@ impl Get {
         }
     }
 
-    async fn fetch(&self, env: &Env, wanted: &Wanted, into: &Path, warned: &mut Vec<String>) -> Result<(), Problem> {
+    /// `follow_link` is the link that has led to the `wanted` version.
+    async fn fetch(
+        &self,
+        env: &Env,
+        (wanted, follow_link): (&Wanted, Option<&FollowLink>),
+        into: &Path,
+        warned: &mut Vec<String>,
+    ) -> Result<(), Problem> {
         // If nodes of several networks run, the link selects one. Hints then name its network.
         let network = match wanted.publication() {
             Target::Link(link) if env.client().is_err() => Some(link.network),
@@ -179,7 +187,7 @@ impl Get {
         let mut signals = Signals::listen_without_hangup()
             .map_err(|error| Problem::failed(format!("cannot wait for signals: {error}")))?;
         let fetched = tokio::select! {
-            fetched = self.watch(env, &client, wanted, into, &mut printer) => fetched,
+            fetched = self.watch(env, &client, (wanted, follow_link), into, &mut printer) => fetched,
             () = signals.wait_for_signal() => Err(match printer.transfer {
                 None => Problem::new(Code::Interrupted, "interrupted"),
                 // `select!` has dropped `watch`, so the node sees that this command no longer waits. A second Ctrl-C ends it
@@ -199,7 +207,7 @@ impl Get {
         &self,
         env: &Env,
         client: &Client,
-        wanted: &Wanted,
+        (wanted, follow_link): (&Wanted, Option<&FollowLink>),
         into: &Path,
         printer: &mut Printer<'_>,
     ) -> Result<(), Problem> {
@@ -209,8 +217,13 @@ impl Get {
             None => Some(self.look_at(env, into).await?),
         };
         let waits = self.timeout.is_none() && is_read_by_person(printer.out);
+        let target = match (wanted, follow_link) {
+            // With this link, the node goes on if the folder grows.
+            (Wanted::Whole(Target::Link(Link { kind: Kind::Collection, .. })), Some(link)) => link.to_string(),
+            _ => wanted.to_string(),
+        };
         let request = GetRequest {
-            target: wanted.to_string(),
+            target,
             stream: writer.is_some(),
             ..self.write_options(into, destination.as_ref(), waits, if waits { PATIENCE } else { TIMEOUT })?
         };

@@ -134,6 +134,9 @@ async fn list_own(env: &Env) -> Result<(), Problem> {
                     PublicationState::Changed if *follow && note.is_none() => {
                         Some("your node shares the new version within minutes")
                     }
+                    PublicationState::Offered if publication.has_new_files && it.reason.is_none() => {
+                        Some("it has new files, which are not shared yet")
+                    }
                     _ => it.reason.as_deref(),
                 };
                 let ending = kept_until.filter(|day| *day < today.saturating_add(WARN_DAYS)).map(|day| {

@@ -301,11 +301,13 @@ fn print(env: &Env, publication: &Publication) {
 }
 
 /// Whether a source has changed, but can be published as it is now.
-pub(super) fn has_changed(ListedPublication { publication, drive_silent, .. }: &ListedPublication) -> bool {
+pub(super) fn has_changed(
+    ListedPublication { publication, drive_silent, has_new_files, .. }: &ListedPublication,
+) -> bool {
     match publication.state {
         PublicationState::Changed => true,
         // Some files of this folder have changed.
-        PublicationState::Offered => publication.reason.is_some() && !drive_silent,
+        PublicationState::Offered => publication.reason.is_some() && !drive_silent || *has_new_files,
         PublicationState::Announcing | PublicationState::Missing => false,
     }
 }

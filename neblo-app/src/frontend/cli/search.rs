@@ -123,7 +123,7 @@ impl Search {
             event,
             since_day,
             is_outdated,
-            replaces: _,
+            folder: _,
             is_kept,
             inside,
             first_files,

@@ -8,9 +8,9 @@ use neblo_platform::shell;
 use super::Env;
 use crate::{
     formats::{codes::link::Target, units::human},
-    frontend::api::{ListedTransfer, Transfer, TransferState},
+    frontend::api::{ListedTransfer, MissingDownload, Transfer, TransferState},
     problem::{Problem, quote},
-    storage::content::list_parts,
+    storage::{content::list_parts, traces::list_examples},
 };
 
 /// List, cancel or forget downloads, and links that your node follows
@@ -54,7 +54,12 @@ impl Transfers {
                 if all.is_empty() {
                     env.out.say(format_args!("no downloads; next: {}", env.write_command("get LINK")));
                 }
-                all.iter().for_each(|listed| env.out.data(listed, |listed| describe_listed(env, listed)));
+                let missing: Vec<MissingDownload> =
+                    if env.out.json() { Vec::new() } else { client.get("/v1/transfers/missing").await? };
+                for listed in &all {
+                    let missing = missing.iter().find(|it| it.id == listed.transfer.id);
+                    env.out.data(listed, |listed| describe_listed(env, listed) + &describe_facts(listed, missing));
+                }
                 return Ok(());
             }
         };
@@ -65,10 +70,23 @@ impl Transfers {
     }
 }
 
-fn describe_listed(env: &Env, ListedTransfer { transfer, follow, follow_link, note, .. }: &ListedTransfer) -> String {
+/// Words what has become of a download, of its files, and of its publication.
+fn describe_facts(listed: &ListedTransfer, missing: Option<&MissingDownload>) -> String {
+    let mut lines = Vec::from_iter(listed.note.clone());
+    match missing.map(|missing| list_examples(&missing.files)) {
+        Some(Some(files)) => lines.push(format!("moved or deleted: {files}")),
+        Some(None) => lines.push("moved or deleted".to_owned()),
+        None => {}
+    }
+    if listed.is_unshared {
+        lines.push("nobody shares it any more; it goes on only if it is shared again".to_owned());
+    }
+    lines.iter().map(|line| format!("\n     {line}")).collect()
+}
+
+fn describe_listed(env: &Env, ListedTransfer { transfer, follow, follow_link, .. }: &ListedTransfer) -> String {
     let Some(link) = follow_link else { return describe(env, transfer) };
     let mut lines = vec![describe_state(transfer, *follow)];
-    lines.extend(note.clone());
     if *follow {
         lines.push(format!(
             "it fetches each new version; to end that: {}",

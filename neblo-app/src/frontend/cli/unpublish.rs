@@ -150,7 +150,7 @@ fn describe_kept(StillKept { name, last_day, cause, reason }: &StillKept) -> Str
 /// Finds the plain link of the version that this node shares under a `neblo-follow:` link.
 async fn find_followed(env: &Env, link: &FollowLink) -> Result<String, Problem> {
     let all: Vec<ListedPublication> = env.client_for(&link.network)?.get("/v1/publications").await?;
-    let found = all.into_iter().find(|it| it.share_link == link.to_string());
+    let found = all.into_iter().rfind(|it| it.follow_link == Some(link.to_string()));
     found.map(|it| it.publication.link).ok_or_else(|| {
         Problem::new(Code::NotFound, "this node does not publish that").hint("`neblo list` shows what it publishes")
     })

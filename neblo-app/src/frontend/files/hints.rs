@@ -26,7 +26,6 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
             NextStep::AskForNewCode => "ask for a new code, and join with it".into(),
             NextStep::UseNetwork { network } => format!("start a node in the network {network}"),
             NextStep::CopyWholeLink => "pass the whole link, as `Files::publish` or `Files::search` returned it".into(),
-            NextStep::GetNewVersion { link } => format!("call `Files::get` with {link}"),
             NextStep::ChooseName
             | NextStep::ChooseNameOrAcceptHidden
             | NextStep::ChooseNameOrOverwrite

@@ -1,10 +1,10 @@
-//! Finds the versions of a publication by their tags.
+//! Finds the versions of a publication by their tags, and checks who has signed them.
 
 use std::time::Duration;
 
 use futures::StreamExt;
 use memchr::memmem;
-use neblo_behaviour::swarm::{CatalogueState, Lookup, LookupEvent};
+use neblo_behaviour::swarm::{CatalogueState, Lookup, LookupEvent, ShelfRow};
 use neblo_protocol::interface::Failure;
 
 use super::Context;
@@ -13,9 +13,13 @@ use crate::{
         codes::follow::FollowKey,
         metadata::{
             Metadata,
+            publisher::{Publisher, Signatures},
             signed::{SignedVersion, find_signed},
+            unlisted::open_version,
+            versions::find_newer,
         },
         query::Query,
+        root::Root,
     },
     node::failure,
     problem::NodeProblem,
@@ -31,14 +35,19 @@ pub(in crate::node) fn explain_lookup(failure: Failure) -> NodeProblem {
 }
 
 impl Context {
-    /// Finds publications with a tag that names a version. Others may be among the hits.
-    pub(in crate::node) fn search_tag(&self, tag: Query, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
+    /// Finds publications with a root, or with a tag that names a version. Others may be among the hits.
+    fn search_tag(&self, tag: Query, allow_weak: bool) -> Lookup {
         // Only queries with words can be too long.
         let query = tag.encode().unwrap_or_default();
-        let key = memmem::Finder::new(if let Query::Tag { key, .. } = &tag { key.as_str() } else { "" }).into_owned();
+        let needle = find_in_payload(&tag);
         // The tag is a hash, and no word of the user.
-        let handle = self.choose_handle(allow_weak).with_asking_leaders(true).with_deadline(window);
-        handle.search(query, limit, window, move |row| key.find(&row.payload).is_some())
+        let handle = self.choose_handle(allow_weak).with_asking_leaders(true).with_deadline(WINDOW);
+        handle.search(query, LIMIT, WINDOW, move |row| needle.find(&row.payload).is_some())
+    }
+
+    fn search_at_home(&self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Lookup {
+        let handle = self.handle().clone().with_asking_leaders(false).with_deadline(WINDOW);
+        handle.search(Vec::new(), LIMIT, WINDOW, matches)
     }
 
     /// Returns the highest number that `key` has signed in the catalogue, or 0. It asks no leader, who would learn whose key this is.
@@ -46,7 +55,7 @@ impl Context {
         if self.catalogue.state() != CatalogueState::Whole {
             return 0;
         }
-        let found = self.find_signed_version(key, false).await;
+        let found = self.find_signed_version(key, true, false).await;
         found
             .inspect_err(|error| tracing::debug!(target: "neblo", %error, "cannot look for earlier versions"))
             .ok()
@@ -54,24 +63,93 @@ impl Context {
             .map_or(0, |(version, _)| version.number)
     }
 
+    /// Finds the latest version that `key` has signed. A key that `is_secret` opens sealed versions too, and goes to no leader.
     pub(in crate::node) async fn find_signed_version(
         &self,
         key: &FollowKey,
+        is_secret: bool,
         allow_weak: bool,
     ) -> Result<Option<(SignedVersion, Metadata)>, NodeProblem> {
-        let mut lookup = self.search_tag(find_signed(key), LIMIT, WINDOW, allow_weak);
+        let key = *key;
+        let read = move |payload: &[u8]| open_version(payload, &key).or_else(|| Metadata::decode(payload).ok());
+        let mut lookup = if is_secret {
+            let has_tag = find_in_payload(&find_signed(&key));
+            self.search_at_home(move |row| {
+                has_tag.find(&row.payload).is_some() || open_version(&row.payload, &key).is_some()
+            })
+        } else {
+            self.search_tag(find_signed(&key), allow_weak)
+        };
         let mut latest: Option<(SignedVersion, Metadata)> = None;
         while let Some(event) = lookup.next().await {
             match event {
                 LookupEvent::Hits { hits, .. } => {
-                    let found = hits.iter().filter_map(|hit| Metadata::decode(&hit.payload).ok());
-                    let signed = found.filter_map(|it| Some((SignedVersion::verify(&it, key)?, it)));
+                    let found = hits.iter().filter_map(|hit| read(&hit.payload));
+                    let signed = found.filter_map(|it| Some((SignedVersion::verify(&it, &key)?, it)));
                     latest = signed.chain(latest).max_by_key(|(version, _)| version.number);
                 }
-                LookupEvent::Failed(failure) => return Err(explain_lookup(failure)),
+                LookupEvent::Failed(failure) if latest.is_none() || !is_secret => return Err(explain_lookup(failure)),
                 _ => break,
             }
         }
         Ok(latest)
     }
+
+    /// Lists the rows that match a root or a tag, with their signatures. Others may be among them.
+    pub(in crate::node) async fn list_signed_rows(
+        &self,
+        query: Query,
+        allow_weak: bool,
+    ) -> Vec<(Metadata, Signatures)> {
+        let mut lookup = self.search_tag(query, allow_weak);
+        let mut rows = Vec::new();
+        while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
+            for hit in hits.iter().filter(|hit| !self.is_revoked_copy(hit)) {
+                if let Some(metadata) = Metadata::decode(&hit.payload).ok().filter(|it| !it.is_changed()) {
+                    let signatures = Signatures::read(&hit.payload, &metadata);
+                    rows.push((metadata, signatures));
+                }
+            }
+        }
+        rows
+    }
+
+    /// Lists the publisher of each listed row of some content.
+    pub(in crate::node) async fn list_publishers(&self, root: Root) -> Vec<Publisher> {
+        let rows = self.list_signed_rows(Query::Root(root), false).await;
+        rows.into_iter().filter(|(it, _)| it.root == root).map(|(_, signatures)| signatures.publisher).collect()
+    }
+
+    /// Finds the one publisher of some content. Only a whole catalogue shows that there is no other.
+    pub(in crate::node) async fn find_publisher(&self, root: Root) -> Publisher {
+        if self.catalogue.state() != CatalogueState::Whole {
+            return Publisher::default();
+        }
+        Publisher::find_common(self.list_publishers(root).await)
+    }
+
+    /// Finds the latest version with which this publisher has replaced some content.
+    pub(in crate::node) async fn find_newer(
+        &self,
+        root: &Root,
+        publisher: &Publisher,
+        allow_weak: bool,
+    ) -> Option<Metadata> {
+        if !publisher.is_known() {
+            return None;
+        }
+        let mut rows = self.list_signed_rows(find_newer(root), allow_weak).await;
+        rows.retain(|(metadata, signatures)| metadata.replaces(root) && signatures.publisher.is_same(publisher));
+        rows.into_iter().max_by_key(|(_, signatures)| signatures.number).map(|(metadata, _)| metadata)
+    }
+}
+
+/// Returns a quick test for the payloads that may match a root or a tag.
+fn find_in_payload(query: &Query) -> memmem::Finder<'static> {
+    let needle: &[u8] = match query {
+        Query::Tag { key, .. } => key.as_bytes(),
+        Query::Root(root) => root,
+        _ => &[],
+    };
+    memmem::Finder::new(needle).into_owned()
 }

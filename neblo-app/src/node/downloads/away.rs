@@ -8,7 +8,7 @@ use neblo_behaviour::{
 };
 use tokio::sync::watch;
 
-use super::request::DownloadRequest;
+use super::{progress::DownloadProgress, request::DownloadRequest};
 use crate::{
     node::downloads::Downloads,
     problem::{Code, NodeProblem},
@@ -31,9 +31,10 @@ impl Downloads {
         &self,
         download: &DownloadRequest,
         allow_weak: &watch::Receiver<bool>,
-        id: u64,
+        progress: &watch::Sender<DownloadProgress>,
     ) -> Result<(), NodeProblem> {
         let clock = self.node.clock();
+        let id = progress.borrow().transfer.id;
         let root = download.publication().root;
         let (mut watcher, mut changes) = (self.node.watcher.clone(), self.node.catalogue.watch());
         let mut members = watcher.get().members;
@@ -75,6 +76,7 @@ impl Downloads {
                     continue;
                 }
             };
+            progress.send_modify(|progress| progress.is_unshared = self.is_unshared(&found));
             for (hit, _) in &found.publishers {
                 if !silent.contains(hit) && self.may_answer(hit, allow_weak).await {
                     return Ok(());
@@ -84,7 +86,7 @@ impl Downloads {
             if !silent.is_empty() {
                 continue;
             }
-            if let Err(changed) = self.check_for_change(root, allow_weak, found.has_changed).await {
+            if let Err(changed) = self.check_for_change(download, found.has_changed).await {
                 clock.sleep(ANNOUNCES_WITHIN).await;
                 return if look().await.is_ok_and(|found| !found.publishers.is_empty()) {
                     Ok(())

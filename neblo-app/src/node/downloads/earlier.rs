@@ -20,7 +20,12 @@ impl Downloads {
     pub(super) async fn take_over_earlier(&self, download: &DownloadRequest) -> Result<Vec<String>, NodeProblem> {
         let root = download.link.root;
         for earlier in self.list_unfinished(root, &download.destination).await? {
-            if self.find_newer(&earlier.root, download.allow_weak).await.is_none_or(|newer| newer.root != root) {
+            let row = earlier.id;
+            let details = self.node.store().run(move |store| store.download_details(row)).await?;
+            let newer = self.node.find_newer(&earlier.root, &details.publisher, download.allow_weak).await;
+            // Others cannot see what an unlisted version replaces.
+            let is_latest = download.follow_link.is_some() && details.publisher.is_same(&download.publisher);
+            if !is_latest && newer.is_none_or(|newer| newer.root != root) {
                 continue;
             }
             let id = to_id(earlier.id);

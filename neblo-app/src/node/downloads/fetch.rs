@@ -13,6 +13,7 @@ use super::{
     drives::OpenFolder,
     fetch_failure::{FetchFailure, explain},
     folder::has_complete_file,
+    new_versions::advise_new_link,
     progress::DownloadProgress,
     publishers::Publishers,
     recovery::{Cause, FailedDownload, History, Recovery},
@@ -45,7 +46,7 @@ impl Downloads {
     /// Fetches the content and returns its path. `allow_weak` may change meanwhile.
     pub(super) async fn fetch(
         &self,
-        download: DownloadRequest,
+        mut download: DownloadRequest,
         mut allow_weak: watch::Receiver<bool>,
         progress: watch::Sender<DownloadProgress>,
         cancel: CancellationToken,
@@ -76,6 +77,7 @@ impl Downloads {
         progress.send_modify(|progress| progress.warnings.extend(overlap));
         let mut history = History::new(download.waits, download.after_restart, has_waited);
         loop {
+            self.remember_publisher(&mut download, id.cast_signed()).await;
             let (path, disk) = (download.destination.clone(), self.node.disks.find(&download.destination));
             let opened = self.node.run_at(&download.destination, move || open_folder(&path, disk)).await;
             let folder = opened.map(Arc::new);
@@ -109,15 +111,24 @@ impl Downloads {
                 }
                 place = now;
             }
+            let is_unshared = progress.borrow().is_unshared;
+            if (is_unshared || failed.is_refused()) && self.continue_with_new_version(&mut download, &progress).await? {
+                continue;
+            }
             match history.choose_recovery(&failed) {
                 Recovery::RetryNow => {}
                 Recovery::RetrySoon => clock.sleep(NOTICE_WITHIN).await,
                 Recovery::WaitForPublisher => {
                     let answer = failed.problem.next(NextStep::WaitOrCancel { id });
                     progress.send_modify(|progress| progress.record_absence(answer));
-                    tokio::select! {
+                    let waited = tokio::select! {
                         () = cancel.cancelled() => return Err(cancelled()),
-                        waited = self.wait_for_publisher(&download, &allow_weak, id) => waited?,
+                        waited = self.wait_for_publisher(&download, &allow_weak, &progress) => waited,
+                    };
+                    if let Err(problem) = waited
+                        && !self.continue_with_new_version(&mut download, &progress).await?
+                    {
+                        return Err(problem);
                     }
                     progress.send_modify(DownloadProgress::end_wait);
                 }
@@ -203,8 +214,8 @@ impl Downloads {
         if is_lost && problem.code == Code::Partial && download.link.kind == Kind::Collection {
             let has_file = folder.run(move || Ok(kept.is_some_and(|staging| has_complete_file(&staging))));
             if !has_file.await.unwrap_or(true) {
-                problem =
-                    NodeProblem::new(Code::NotFound, problem.message).next(self.suggest_newer(download, true).await);
+                self.wait_for_new_version(download).await;
+                problem = NodeProblem::new(Code::NotFound, problem.message).next(advise_new_link());
             }
         }
         let cause = match &error {

@@ -24,20 +24,22 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     choice::{Choice, group, list_names, read_list, separate},
-    contents::{decode_list, select_below},
+    contents::{decode_list, select_below, select_same},
     disk::{find_missing, find_obstacle, make_folder, put_in_place},
     files::open,
     staging::list_files,
 };
 use super::{
-    destination::CHECKING, drives::OpenFolder, fetch_failure::FetchFailure, progress::DownloadProgress,
-    publishers::Publishers, request::DownloadRequest,
+    destination::CHECKING, drives::OpenFolder, fetch_failure::FetchFailure, new_versions::advise_new_link,
+    progress::DownloadProgress, publishers::Publishers, request::DownloadRequest,
 };
 use crate::{
     model::write_warning,
     node::{downloads::Downloads, run_blocking},
     problem::{Code, NextStep, NodeProblem},
-    storage::content::{Attributes, MAX_MANIFEST, ManifestEntry, PartError, PartFile, Sink, is_partial},
+    storage::content::{
+        Attributes, MAX_MANIFEST, Manifest, ManifestEntry, PartError, PartFile, Root, Sink, is_partial,
+    },
     streams::transfer::{FetchError, Fetcher, Progress, Status, fetch_with_attributes},
 };
 
@@ -89,7 +91,7 @@ impl Downloads {
     ) -> Result<PathBuf, FetchFailure> {
         let folder = staging.parent().unwrap_or(staging).to_owned();
         let adapts_names = above.run(move || Ok(has_windows_names(&folder))).await?;
-        let Choice { items, empty_folders, folders, .. } =
+        let (Choice { items, empty_folders, folders, .. }, served) =
             self.choose_files(fetcher, download, adapts_names, progress, cancel).await?;
         let all = items.len();
         let total = items.iter().map(|item| item.entry.len).sum();
@@ -98,13 +100,14 @@ impl Downloads {
         let (folder, destination) = (staging.to_owned(), download.destination.clone());
         let (overwrite, contents) = (download.overwrite, self.contents.clone());
         progress.send_modify(|progress| progress.record_wait(CHECKING.to_owned()));
-        let (todo, update) = match download.follow {
-            Some(_) => self
-                .prepare_version(download, items, (staging, above), progress)
-                .await
-                .map(|(todo, it)| (todo, Some(it)))?,
-            None => (above.run(move || find_missing(items, &folder, &destination, overwrite)).await?, None),
+        let (mut todo, update) = if download.follow.is_some() || download.is_update {
+            let (todo, update) = self.prepare_version(download, items, (staging, above), progress).await?;
+            (todo, Some(update))
+        } else {
+            (above.run(move || find_missing(items, &folder, &destination, overwrite)).await?, None)
         };
+        let is_gone = |item: &mut Item| served.as_ref().is_some_and(|served| !served.contains(&item.entry.root));
+        let gone: Vec<_> = todo.missing.extract_if(.., is_gone).map(|item| (item, Status::SourceLost)).collect();
         progress.send_modify(|progress| {
             progress.record_resumed(todo.present);
             progress.record_connected(self.node.clock());
@@ -125,13 +128,20 @@ impl Downloads {
             let staging = (staging, above);
             refused.extend(fetch_together(fetcher, together, staging, progress, cancel, &mut missing).await?);
         }
-        let refused = fetch_elsewhere(fetcher, refused, (staging, above), progress, cancel).await?;
+        let mut refused = fetch_elsewhere(fetcher, refused, (staging, above), progress, cancel).await?;
+        refused.extend(gone);
         let (code, next) = if refused.is_empty() {
             (Code::Failed, NextStep::ChooseFolder)
         } else {
-            let is_sudden = refused.len() == all && progress.borrow().transfer.done > todo.present;
-            (Code::NotFound, self.suggest_newer(download, is_sudden).await)
+            if refused.len() == all && progress.borrow().transfer.done > todo.present {
+                self.wait_for_new_version(download).await;
+            }
+            (Code::NotFound, advise_new_link())
         };
+        if !refused.is_empty() && self.find_continuation(download).await.is_some() {
+            // The files stay in the staging folder for the next try.
+            return Err(NodeProblem::new(code, "it has changed during the download").next(next).into());
+        }
         missing.extend(
             refused.iter().map(|(item, status)| Missing { path: item.entry.path.clone(), why: status.to_string() }),
         );
@@ -180,6 +190,10 @@ impl Downloads {
                 drop(placing.await?);
             }
         }
+        let (row, left_out) = (progress.borrow().transfer.id.cast_signed(), missing.len());
+        if left_out > 0 && download.follow.is_none() {
+            self.save_download(move |store| store.change_download_details(row, |it| it.left_out = left_out)).await;
+        }
         if missing.is_empty() {
             Ok(path)
         } else {
@@ -189,7 +203,7 @@ impl Downloads {
     }
 
     /// Fetches the list of files, and chooses the files to fetch. The user learns which hidden ones are left out, and which get
-    /// other names.
+    /// other names. If the files come from a newer version, it also returns the roots that this has.
     async fn choose_files(
         &self,
         fetcher: &mut Fetcher<Publishers>,
@@ -197,21 +211,35 @@ impl Downloads {
         adapts_names: bool,
         progress: &watch::Sender<DownloadProgress>,
         cancel: &CancellationToken,
-    ) -> Result<Choice, FetchFailure> {
+    ) -> Result<(Choice, Option<BTreeSet<Root>>), FetchFailure> {
         let (listed, hidden) = (download.publication(), download.hidden);
         let (list, attributes) = fetch_with_attributes(fetcher, listed.root, listed.len, MAX_MANIFEST, cancel).await?;
         let path = download.inside.as_ref().map(|inside| inside.path.clone());
+        let mut wanted = None;
+        if !download.sources.is_empty() {
+            let known = self.read_known_list(download.link.root).await?;
+            wanted = Some(known.ok_or_else(|| NodeProblem::failed("the node has lost the folder's list of files"))?);
+        }
         let (downloads, publishing) = (self.clone(), self.contents.publishing.read().await);
-        let chosen = run_blocking(move || {
-            let (list, attributes) = match path {
-                None => (list, attributes),
-                Some(path) => select_below(decode_list(list)?, &attributes, &path)?,
+        let (chosen, served) = run_blocking(move || {
+            let (list, attributes, served) = match (wanted, path) {
+                (Some(wanted), _) => {
+                    let source = decode_list(list)?;
+                    let served = source.files().iter().map(|file| file.root).collect();
+                    let (list, attributes) = select_same(&wanted, &source, &attributes)?;
+                    (list, attributes, Some(served))
+                }
+                (None, Some(path)) => {
+                    let (list, attributes) = select_below(decode_list(list)?, &attributes, &path)?;
+                    (list, attributes, None)
+                }
+                (None, None) => (list, attributes, None),
             };
             // `neblo verify` needs it to name the files that differ.
             if let Err(error) = downloads.contents.outboards.save_manifest(&list) {
                 tracing::debug!(target: "neblo", %error, "cannot save the list of a folder's files");
             }
-            read_list(list, &attributes, hidden, adapts_names)
+            Ok((read_list(list, &attributes, hidden, adapts_names)?, served))
         })
         .await?;
         drop(publishing);
@@ -224,8 +252,15 @@ impl Downloads {
         if let Some(renamed) = &chosen.renamed {
             progress.send_modify(|progress| progress.warnings.push(renamed.clone()));
         }
-        Ok(chosen)
+        Ok((chosen, served))
     }
+}
+
+/// Lists the paths that a download of this folder has written below its destination. Blocks on the disk.
+pub(super) fn list_paths(manifest: &Manifest, destination: &Path, hidden: bool) -> Vec<String> {
+    let adapts_names = has_windows_names(destination);
+    let chosen = manifest.encode().ok().and_then(|list| read_list(list, &[], hidden, adapts_names).ok());
+    chosen.into_iter().flat_map(|chosen| chosen.items).map(|item| item.entry.path).collect()
 }
 
 /// Whether a staging folder has a complete file. Blocks on the disk.

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use super::{
     destination::{CHECKING, View, choose_destination, compare_views, find_size},
     lookups::Found,
+    new_versions::explain_unshared_change,
     progress::watch_download,
     request::{DownloadRequest, TIMEOUT},
 };
@@ -36,9 +37,10 @@ impl Downloads {
     /// meanwhile.
     pub(crate) async fn get(&self, options: GetRequest, events: mpsc::Sender<GetEvent>) -> Result<(), NodeProblem> {
         let Some(link) = FollowLink::find(&options.target)? else {
-            return self.get_wanted(self.node.parse_wanted(&options.target)?, &options, events).await;
+            return self.get_wanted(self.node.parse_wanted(&options.target)?, None, &options, events).await;
         };
-        let get = |version| self.get_wanted(Wanted::Whole(Target::Link(version)), &options, events.clone());
+        let get =
+            |version| self.get_wanted(Wanted::Whole(Target::Link(version)), Some(&link), &options, events.clone());
         let mut version = self.find_latest(link.clone(), options.allow_weak).await?;
         let mut result = get(version.clone()).await;
         while !options.stream
@@ -59,6 +61,7 @@ impl Downloads {
     async fn get_wanted(
         &self,
         wanted: Wanted,
+        follow_link: Option<&FollowLink>,
         options: &GetRequest,
         events: mpsc::Sender<GetEvent>,
     ) -> Result<(), NodeProblem> {
@@ -81,17 +84,15 @@ impl Downloads {
         };
         let mut download = DownloadRequest {
             inside,
-            destination: PathBuf::new(),
             overwrite,
             hidden,
             allow_weak,
             timeout,
-            link,
             known_hits,
-            after_restart: false,
             waits,
             umask,
-            follow: None,
+            follow_link: follow_link.filter(|_| link.kind == Kind::Collection).cloned(),
+            ..DownloadRequest::new(link, PathBuf::new())
         };
         if stream {
             return self.stream_file(download, events, waiting).await;
@@ -127,6 +128,11 @@ impl Downloads {
         if !is_running {
             // A running download may wait for more nodes.
             self.node.check_nodes("fetch", download.allow_weak).await?;
+        }
+        download.publisher = self.find_publisher(&download).await;
+        // A script that names one version expects exactly its files.
+        if existed && !overwrite && (waits || download.follow_link.is_some()) {
+            download.is_update = self.list_updatable(&download).await?.contains(&download.destination);
         }
         self.send_warning(&events).await?;
         if let Some(message) = describe_new_name(&download) {
@@ -206,8 +212,8 @@ impl Downloads {
         self.node.check_nodes("fetch", allow_weak).await?;
         let Found { publishers: found, has_changed, is_unanswered } = self.find(root, allow_weak).await?;
         let found: Vec<_> = found.into_iter().filter_map(|(hit, metadata)| Some((hit, metadata?))).collect();
-        if found.is_empty() {
-            self.check_for_change(root, allow_weak, has_changed).await?;
+        if found.is_empty() && has_changed {
+            return Err(explain_unshared_change());
         }
         let network = self.node.config().network.as_str();
         match found.first() {

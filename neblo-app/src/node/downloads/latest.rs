@@ -23,11 +23,11 @@ const SETTING_PREFIX: &str = "latest ";
 impl Downloads {
     /// Returns the plain link of the latest version. It is never older than one that this node has seen.
     pub(crate) async fn find_latest(&self, link: FollowLink, allow_weak: bool) -> Result<Link, NodeProblem> {
-        let FollowLink { network, key } = link;
+        let FollowLink { network, key, is_unlisted } = link;
         self.node.check_network(&network)?;
         self.node.check_nodes("fetch", allow_weak).await?;
         self.node.catalogue.wait_until_calm().await;
-        let latest = self.node.find_signed_version(&key, allow_weak).await?;
+        let latest = self.node.find_signed_version(&key, is_unlisted, allow_weak).await?;
         let missing =
             |what| NodeProblem::new(Code::NotFound, what).advise("its publisher may come back: try again later");
         let (version, metadata) = latest.ok_or_else(|| missing("nobody shares this now"))?;

@@ -1,24 +1,22 @@
-//! Finds who offers some content, and whether there is a newer version of it. Leaders are asked only if the catalogue is partial.
+//! Finds who offers some content. Leaders are asked only if the catalogue is partial.
 
 use std::time::Duration;
 
-use futures::StreamExt;
 use memchr::memmem;
-use neblo_behaviour::swarm::{Finder, LookupEvent};
+use neblo_behaviour::swarm::Finder;
 use neblo_protocol::interface::{Hit, in_turn};
 use rand::Rng;
 
-use super::request::DownloadRequest;
 use crate::{
     formats::{
-        metadata::{Metadata, unlisted::is_unlisted_row, versions::find_newer},
+        metadata::{Metadata, unlisted::is_unlisted_row},
         query::Query,
     },
     node::{
         context::versions::{WINDOW, explain_lookup},
         downloads::Downloads,
     },
-    problem::{Code, NextStep, NodeProblem},
+    problem::NodeProblem,
     storage::content::Root,
 };
 
@@ -26,8 +24,6 @@ use crate::{
 pub(super) const WINDOW_AGAIN: Duration = Duration::from_secs(2);
 /// Time for a publisher to announce a change or the version that follows it.
 pub(super) const NEW_VERSION_WAIT: Duration = Duration::from_secs(5);
-/// Pause before leaders are asked for that again.
-const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 /// Hits that each leader sends.
 const LIMIT: u16 = 20;
 
@@ -64,57 +60,9 @@ fn read_metadata(hit: &Hit, root: &Root) -> Option<Metadata> {
 }
 
 impl Downloads {
-    /// Fails if somebody shares a newer version of this content. `has_changed` says that a publisher no longer has this one.
-    pub(super) async fn check_for_change(
-        &self,
-        root: Root,
-        allow_weak: bool,
-        has_changed: bool,
-    ) -> Result<(), NodeProblem> {
-        let newer = self.find_newer(&root, allow_weak).await;
-        let why = "it has changed since this link was made";
-        match newer.filter(|newer| !newer.is_changed()) {
-            Some(newer) => {
-                let link = newer.link(&self.node.config().network).short().to_string();
-                let message = format!("{why}; the new version is {link}");
-                Err(NodeProblem::new(Code::NotFound, message).next(NextStep::GetNewVersion { link }))
-            }
-            None if has_changed => {
-                Err(NodeProblem::new(Code::NotFound, format!("{why}, and its new version is not shared yet"))
-                    .advise("ask its publisher to share it again"))
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Chooses the next step after a publisher has stopped serving a folder, or some of its files. `is_sudden` says that it has done so
-    /// during the download. Its new version may then be a moment away.
-    pub(super) async fn suggest_newer(&self, download: &DownloadRequest, is_sudden: bool) -> NextStep {
-        let clock = self.node.clock();
-        let (root, began) = (download.publication().root, clock.now());
-        let mut changes = self.node.catalogue.watch();
-        loop {
-            match self.check_for_change(root, download.allow_weak, false).await {
-                Err(NodeProblem { next: Some(step), .. }) => return step,
-                _ if is_sudden && clock.elapsed(began) < NEW_VERSION_WAIT => {
-                    let news = self.node.catalogue.wait_for_news(&mut changes, LOOKUP_PAUSE);
-                    let _is_late = clock.timeout_at(began + NEW_VERSION_WAIT, news).await;
-                }
-                _ => return NextStep::Advice { text: "ask for a link to the new version, or try again later".into() },
-            }
-        }
-    }
-
-    pub(super) async fn find_newer(&self, root: &Root, allow_weak: bool) -> Option<Metadata> {
-        let mut lookup = self.node.search_tag(find_newer(root), LIMIT, WINDOW_AGAIN, allow_weak);
-        while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
-            let mut found = hits.iter().filter_map(|hit| Metadata::decode(&hit.payload).ok());
-            // A leader may send hits for other content.
-            if let Some(newer) = found.find(|it| it.replaces(root)) {
-                return Some(newer);
-            }
-        }
-        None
+    /// Whether a lookup shows that nobody lists the content.
+    pub(super) fn is_unshared(&self, found: &Found) -> bool {
+        found.publishers.is_empty() && !found.is_unanswered && !self.node.is_cut_off()
     }
 
     /// Creates a finder for the publishers of `root`. It prefers keepers.

@@ -8,12 +8,13 @@
 //! | shows a file without saving it | `viewing` |
 //! | starts, resumes and ends downloads | `running`, `disk_limit` |
 //! | follows a link, version after version | `follow` |
-//! | reuses the data of an earlier version | `earlier` |
+//! | goes on when a folder is replaced | `new_versions` |
+//! | reuses the data of an earlier version, or adds to its folder | `earlier`, `updates` |
 //! | runs one | `fetch`, `folder`; `standard_output` sends it to a command |
 //! | explains a failure, and chooses the next step | `fetch_failure`, `recovery` |
 //! | finds its publishers, or waits for them | `publishers`, `lookups`, `away` |
 //! | waits for its drive | `drives` |
-//! | lists and stops downloads | `transfers`, `progress` |
+//! | lists and stops downloads | `transfers`, `progress`, `missing` |
 
 mod away;
 mod destination;
@@ -27,6 +28,8 @@ mod follow;
 mod get;
 mod latest;
 mod lookups;
+mod missing;
+mod new_versions;
 mod pending;
 mod places;
 mod progress;
@@ -36,6 +39,7 @@ mod request;
 mod running;
 mod standard_output;
 mod transfers;
+mod updates;
 mod viewing;
 
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     formats::codes::{
         follow::FollowLink,
-        link::{Target, Wanted},
+        link::{Kind, Target, Wanted},
     },
     model::{GetEvent, GetRequest, ListedWish, WishRequest},
     node::{downloads::Downloads, path_locks::PathLocks},
@@ -45,6 +45,13 @@ struct PendingDownload {
     target: String,
     folder: PathBuf,
     follow: bool,
+}
+
+impl PendingDownload {
+    /// Whether a problem says that its `neblo-follow:` link has no version now. One may come.
+    fn is_unshared(&self, problem: &NodeProblem) -> bool {
+        problem.code == Code::NotFound && matches!(FollowLink::find(&self.target), Ok(Some(_)))
+    }
 }
 
 #[derive(Debug)]
@@ -76,6 +83,10 @@ fn number_name(name: &str, number: usize) -> String {
     }
 }
 
+fn is_name_taken(problem: &NodeProblem) -> bool {
+    matches!(problem.next, Some(NextStep::ChooseName | NextStep::ChooseNameOrOverwrite | NextStep::CancelFirst { .. }))
+}
+
 impl Downloads {
     /// Queues downloads into `folder`, and returns once that is saved.
     pub(crate) async fn add_pending(
@@ -98,6 +109,7 @@ impl Downloads {
         let describe = |it: &Pending| ListedWish {
             target: it.download.target.clone(),
             has_failed: it.has_failed,
+            is_unshared: it.problem.as_ref().is_some_and(|problem| it.download.is_unshared(problem)),
             problem: it.problem.clone().map(Into::into),
         };
         self.pending.pending.lock().values().map(describe).collect()
@@ -156,7 +168,8 @@ impl Downloads {
         tasks::spawn(CancellationToken::run_until_cancelled_owned(cancel, async move {
             pause.await;
             while let Err(problem) = downloads.start_requested(&download).await {
-                let has_failed = problem.code != Code::Unreachable || problem.next == Some(NextStep::AskForNewCode);
+                let may_pass = problem.code == Code::Unreachable || download.is_unshared(&problem);
+                let has_failed = !may_pass || problem.next == Some(NextStep::AskForNewCode);
                 if let Some(pending) = downloads.pending.pending.lock().get_mut(&download.target) {
                     (pending.problem, pending.has_failed) = (Some(problem), has_failed);
                 }
@@ -175,7 +188,8 @@ impl Downloads {
         PendingDownload { target, folder, follow }: &PendingDownload,
     ) -> Result<(), NodeProblem> {
         self.node.check_membership()?;
-        let wanted = match FollowLink::find(target)? {
+        let follow_link = FollowLink::find(target)?;
+        let wanted = match follow_link.clone() {
             Some(link) if *follow => return self.start_requested_follow(link, folder).await,
             Some(link) => Wanted::Whole(Target::Link(self.find_latest(link, false).await?)),
             None => Wanted::read(target)?,
@@ -192,35 +206,46 @@ impl Downloads {
                 self.find_inside(inside, false, LIST_WITHIN).await.map(|(link, at)| (link, Some(at)))?
             }
         };
-        let mut download = DownloadRequest { inside, waits: true, ..DownloadRequest::new(link, PathBuf::new()) };
-        for number in 1.. {
-            let (link, output) = (download.link.clone(), folder.join("").display().to_string());
-            let choosing = self.node.run_at(folder, move || {
-                let destination = choose_destination(&output, &number_name(&link.name, number), false)?;
-                Ok((find_size(&link, &destination).is_some(), destination))
-            });
-            let is_there;
-            (is_there, download.destination) = choosing.await?;
-            if is_there {
-                return self.check_listed(download.destination).await;
-            }
-            self.take_over_earlier(&download).await?;
-            let Err(problem) = self.start_download(download.clone()).await else { break };
-            let is_taken = matches!(
-                problem.next,
-                Some(NextStep::ChooseName | NextStep::ChooseNameOrOverwrite | NextStep::CancelFirst { .. })
-            );
-            if !is_taken || number == MAX_NAMES {
-                return Err(problem);
+        let follow_link = follow_link.filter(|_| link.kind == Kind::Collection);
+        let mut download =
+            DownloadRequest { inside, follow_link, waits: true, ..DownloadRequest::new(link, PathBuf::new()) };
+        download.publisher = self.find_publisher(&download).await;
+        if let Some(destination) = self.list_updatable(&download).await?.into_iter().next() {
+            let started =
+                self.start_unless_present(DownloadRequest { destination, is_update: true, ..download.clone() }).await;
+            if !started.as_ref().is_err_and(is_name_taken) {
+                return started;
             }
         }
-        Ok(())
+        let above = self.find_folder_above(&download).await?;
+        download.is_update = above.is_some() && download.link.kind == Kind::Collection;
+        let folder = above.as_ref().unwrap_or(folder);
+        let mut started = Ok(());
+        for number in 1..=MAX_NAMES {
+            let (name, output) = (number_name(&download.link.name, number), folder.join("").display().to_string());
+            download.destination = self.node.run_at(folder, move || choose_destination(&output, &name, false)).await?;
+            started = self.start_unless_present(download.clone()).await;
+            if !started.as_ref().is_err_and(is_name_taken) {
+                break;
+            }
+            download.is_update = false;
+        }
+        started
+    }
+
+    async fn start_unless_present(&self, download: DownloadRequest) -> Result<(), NodeProblem> {
+        let (link, path) = (download.link.clone(), download.destination.clone());
+        if self.node.run_at(&download.destination, move || Ok(find_size(&link, &path))).await?.is_some() {
+            return self.check_listed(download.destination).await;
+        }
+        self.take_over_earlier(&download).await?;
+        self.start_download(download).await.map(drop)
     }
 
     /// Tells the user where a file is that they have already, unless the list of transfers does.
     async fn check_listed(&self, path: PathBuf) -> Result<(), NodeProblem> {
         let all = self.node.store().run(|store| store.downloads()).await?;
-        let is_listed = all.iter().any(|it| it.destination == path && it.state == DownloadState::Done);
+        let is_listed = all.iter().any(|it| path.starts_with(&it.destination) && it.state == DownloadState::Done);
         if is_listed { Ok(()) } else { Err(NodeProblem::usage(format!("you have it already: {}", path.display()))) }
     }
 

@@ -30,6 +30,8 @@ pub(super) struct DownloadProgress {
     pub(super) absences: u32,
     /// The answer for the commands that waited then. The download itself goes on.
     absence: Option<NodeProblem>,
+    /// Whether the last lookup has shown that nobody lists its content.
+    pub(super) is_unshared: bool,
     pub(super) ended: Option<Result<PathBuf, NodeProblem>>,
 }
 
@@ -46,6 +48,7 @@ impl DownloadProgress {
             connected_at: None,
             absences: 0,
             absence: None,
+            is_unshared: false,
             ended: None,
         }
     }
@@ -78,6 +81,7 @@ impl DownloadProgress {
 
     /// Records a connected publisher.
     pub(super) fn record_connected(&mut self, clock: &Clock) {
+        self.is_unshared = false;
         if self.streams == 0 {
             self.connected_at = Some((clock.clone(), clock.now()));
         }
@@ -92,6 +96,7 @@ impl DownloadProgress {
 
     /// Records that the cause of a wait is gone.
     pub(super) fn end_wait(&mut self) {
+        self.is_unshared = false;
         self.transfer.state = TransferState::Searching;
         self.transfer.reason = None;
     }

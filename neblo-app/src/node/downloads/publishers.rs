@@ -59,6 +59,7 @@ impl Default for Turns {
 /// The publishers of one content.
 pub(super) struct Publishers {
     downloads: Downloads,
+    download: DownloadRequest,
     root: Root,
     /// Whether the user accepts a small subgroup. It may change during the download.
     allow_weak: watch::Receiver<bool>,
@@ -114,6 +115,7 @@ impl Publishers {
             is_listed: false,
             finder: downloads.create_finder(root).with_hits(download.known_hits.clone()),
             downloads,
+            download: download.clone(),
             root,
             allow_weak,
             progress,
@@ -153,9 +155,11 @@ impl Publishers {
         self.was_found |= count > 0;
         let may_return = self.steering.expects_publisher();
         self.absent = if count == 0 && asked.is_ok() && !may_return { self.absent.saturating_add(1) } else { 0 };
+        let is_unshared = self.absent > 0 && self.downloads.is_unshared(&found);
+        self.progress.send_modify(|progress| progress.is_unshared = is_unshared);
         if found.has_changed && self.absent > 0 || self.absent >= MISSES_FOR_NEWER {
-            let allow_weak = self.allows_weak();
-            self.downloads.check_for_change(self.root, allow_weak, found.has_changed).await?;
+            self.download.allow_weak = *self.allow_weak.borrow();
+            self.downloads.check_for_change(&self.download, found.has_changed).await?;
         }
         tracing::debug!(target: "neblo", found = count, ?asked, "looked for publishers");
         self.progress.send_modify(|progress| progress.publishers = progress.publishers.max(count));
@@ -175,7 +179,7 @@ impl Publishers {
                 self.downloads.node.check_nodes("fetch", allow_weak).await?;
                 self.is_unknown = true;
                 Err(NodeProblem::new(Code::NotFound, "nobody shares this now")
-                    .advise("check the link; its publisher may come back: try again later"))
+                    .advise("ask for a new link, or try again later: its publisher may come back"))
             }
             // A publisher that refuses a changed file may share the new version a moment later.
             Ok(()) if self.absent < MISSES_FOR_NEWER || self.awaits_change_notice() => Ok(()),
@@ -214,6 +218,10 @@ impl Publishers {
         match asked {
             Err(problem) => problem.message.clone(),
             Ok(found) if found.is_unanswered => "the network does not answer".to_owned(),
+            // A circle lists the rows of absent publishers.
+            Ok(found) if self.was_found && self.downloads.node.is_in_circle() && self.downloads.is_unshared(found) => {
+                "it is no longer shared".to_owned()
+            }
             Ok(_) if self.was_found => "its publisher is away, and nobody else offers it".to_owned(),
             Ok(_) => "nobody offers it now".to_owned(),
         }

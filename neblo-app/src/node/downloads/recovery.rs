@@ -1,6 +1,6 @@
 //! Chooses what a download does after a failed try.
 
-use crate::problem::NodeProblem;
+use crate::problem::{Code, NodeProblem};
 
 /// Most tries of a download whose partial data was deleted or damaged, so that a broken disk does not keep it busy for
 /// ever.
@@ -13,6 +13,13 @@ pub(super) struct FailedDownload {
     /// Whether nobody offers the content now. A publisher may come back.
     pub(super) is_away: bool,
     pub(super) cause: Cause,
+}
+
+impl FailedDownload {
+    /// Whether its publishers may have stopped serving this version.
+    pub(super) fn is_refused(&self) -> bool {
+        !self.is_away && (self.cause == Cause::Network || self.problem.code == Code::NotFound)
+    }
 }
 
 /// Where a download failed.

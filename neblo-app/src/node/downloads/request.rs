@@ -7,9 +7,10 @@ use neblo_protocol::interface::Hit;
 
 use crate::{
     formats::codes::{
-        follow::FollowKey,
+        follow::{FollowKey, FollowLink},
         link::{Inside, Kind, Link},
     },
+    formats::metadata::publisher::Publisher,
     problem::NodeProblem,
     storage::content::{Root, part_file, part_folder},
 };
@@ -38,6 +39,14 @@ pub(super) struct DownloadRequest {
     pub(super) umask: Option<u32>,
     /// The link that it follows. It then replaces only the files that it has written itself.
     pub(super) follow: Option<FollowKey>,
+    /// The link of a folder whose latest version the user wants once.
+    pub(super) follow_link: Option<FollowLink>,
+    /// The keys of its publication, as far as they are known.
+    pub(super) publisher: Publisher,
+    /// The newer versions of its folder that it has taken its files from. The last one is in use.
+    pub(super) sources: Vec<Link>,
+    /// Whether it adds to the folder of an earlier download.
+    pub(super) is_update: bool,
 }
 
 impl DownloadRequest {
@@ -56,6 +65,10 @@ impl DownloadRequest {
             waits: false,
             umask: None,
             follow: None,
+            follow_link: None,
+            publisher: Publisher::default(),
+            sources: Vec::new(),
+            is_update: false,
         }
     }
 
@@ -77,6 +90,6 @@ impl DownloadRequest {
 
     /// The publication that has the content.
     pub(super) fn publication(&self) -> &Link {
-        self.inside.as_ref().map_or(&self.link, |inside| &inside.folder)
+        self.sources.last().unwrap_or(self.inside.as_ref().map_or(&self.link, |inside| &inside.folder))
     }
 }

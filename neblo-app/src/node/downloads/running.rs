@@ -16,6 +16,7 @@ use super::{
     progress::{DownloadProgress, to_id},
     publishers::Turns,
     request::{DownloadRequest, TIMEOUT},
+    updates::forget_updated,
 };
 use crate::{
     formats::codes::{
@@ -119,9 +120,15 @@ impl Downloads {
 
     pub(super) async fn read_request(&self, saved: &Download) -> Result<Option<DownloadRequest>, NodeProblem> {
         let (Ok(Target::Link(link)), row) = (saved.target.parse(), saved.id) else { return Ok(None) };
-        let read =
-            move |store: &Store| Ok((store.download_umask(row)?, store.download_inside(row)?, store.follow(row)?));
-        let (umask, inside, follow) = self.node.store().run(read).await?;
+        let read = move |store: &Store| {
+            Ok((
+                store.download_umask(row)?,
+                store.download_inside(row)?,
+                store.follow(row)?,
+                store.download_details(row)?,
+            ))
+        };
+        let (umask, inside, follow, details) = self.node.store().run(read).await?;
         Ok(Some(DownloadRequest {
             link,
             inside: inside.and_then(|inside| Inside::read(&inside)),
@@ -135,6 +142,10 @@ impl Downloads {
             waits: true,
             umask,
             follow: follow.and_then(|follow| follow.link.parse::<FollowLink>().ok()).map(|link| link.key),
+            follow_link: details.follow_link.and_then(|link| link.parse().ok()),
+            publisher: details.publisher,
+            sources: Vec::new(),
+            is_update: details.is_update,
         }))
     }
 
@@ -181,7 +192,7 @@ impl Downloads {
         }
         let mut earlier = self.node.store().run(|store| store.downloads()).await?;
         earlier.retain(|it| it.root == link.root && it.destination == download.destination);
-        let before = !earlier.is_empty();
+        let before = download.is_update || !earlier.is_empty();
         let (size, overhead) = match link.kind {
             Kind::File => (link.len, 0),
             // Its link has only the length of its list. An earlier try may have found the size of its files.
@@ -209,10 +220,19 @@ impl Downloads {
             allow_weak: download.allow_weak,
         };
         let (umask, inside) = (download.umask, download.inside.as_ref().map(ToString::to_string));
+        let DownloadRequest { publisher, is_update, .. } = download;
+        let follow_link = download.follow_link.as_ref().map(ToString::to_string);
         let add = move |store: &Store| {
             let row = store.add_download(&new)?;
             store.set_download_umask(row, umask)?;
             store.set_download_inside(row, inside.as_deref())?;
+            store.change_download_details(row, |details| {
+                if publisher.is_known() {
+                    details.publisher = publisher;
+                }
+                details.follow_link = follow_link;
+                details.is_update = is_update;
+            })?;
             Ok(row)
         };
         let row = self.node.store().run(add).await;
@@ -283,7 +303,11 @@ impl Downloads {
                 if progress.borrow().absences > 0 {
                     tracing::info!(target: "neblo", "a download that waited for its publisher is complete");
                 }
-                self.save_download(move |store| store.set_download_state(row, DownloadState::Done, None)).await;
+                let save = move |store: &Store| {
+                    store.set_download_state(row, DownloadState::Done, None)?;
+                    if store.download_details(row)?.is_update { forget_updated(store, row) } else { Ok(()) }
+                };
+                self.save_download(save).await;
             }
             // It resumes after the next start.
             Some(Err(_)) if self.node.stopping.is_cancelled() => {}
@@ -311,7 +335,7 @@ impl Downloads {
     }
 
     /// Saves a change of a download, which goes on even if the disk is full.
-    async fn save_download(&self, change: impl FnOnce(&Store) -> Result<(), StoreError> + Send + 'static) {
+    pub(super) async fn save_download(&self, change: impl FnOnce(&Store) -> Result<(), StoreError> + Send + 'static) {
         if let Err(error) = self.node.store().run(change).await {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a download");
         }

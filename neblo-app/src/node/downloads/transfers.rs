@@ -1,10 +1,6 @@
 //! Lists, stops, resumes and forgets downloads.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::Duration;
-
-use futures::future::join_all;
 
 use super::{destination::discard, drives::is_elsewhere, progress::to_id, request::DownloadRequest};
 use crate::{
@@ -17,8 +13,6 @@ use crate::{
 
 /// Time for the node to notice that a command has disconnected.
 const DISCONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// Time for a drive to say whether downloads are still there.
-const LOOK_WITHIN: Duration = Duration::from_secs(1);
 
 impl Downloads {
     /// All downloads, including finished ones, oldest first.
@@ -26,7 +20,10 @@ impl Downloads {
         let all = self.node.store().downloads()?;
         let list = |download: &Download| {
             let (id, follow) = (to_id(download.id), self.node.store().follow(download.id)?);
-            let running = self.active.running().get(&id).map(|running| running.progress.borrow().transfer.clone());
+            let progress = self.active.running().get(&id).map(|running| running.progress.borrow().clone());
+            let is_unshared = progress.as_ref().is_some_and(|progress| progress.is_unshared);
+            let running = progress.map(|progress| progress.transfer);
+            let details = self.node.store().download_details(download.id)?;
             let inside = self.node.store().download_inside(download.id)?;
             let follower = self.active.followers.describe(id);
             let transfer = running.unwrap_or_else(|| {
@@ -37,38 +34,19 @@ impl Downloads {
                 }
                 describe_download(&saved)
             });
+            let has_failed = transfer.state == TransferState::Failed;
             Ok(ListedTransfer {
                 transfer,
+                is_unshared,
+                left_out: if has_failed { details.left_out } else { 0 },
                 collection: matches!(download.target.parse(), Ok(Target::Link(link)) if link.kind == Kind::Collection),
                 follow: follower.is_some(),
                 follow_link: follow.as_ref().map(|follow| follow.link.clone()),
                 inside: inside.as_deref().and_then(Inside::read).map(describe_place),
-                note: follow.and_then(|follow| follow.note),
+                note: follow.map_or(details.note, |follow| follow.note),
             })
         };
         all.iter().map(list).collect()
-    }
-
-    /// Lists the complete downloads that are no longer at their places. It skips drives that do not answer.
-    pub(crate) async fn list_missing(&self) -> Result<Vec<u64>, NodeProblem> {
-        let mut by_folder = BTreeMap::<_, Vec<_>>::new();
-        for Download { id, destination, state, .. } in self.node.store().run(Store::downloads).await? {
-            if let (DownloadState::Done, Some(folder)) = (state, destination.parent()) {
-                by_folder.entry(folder.to_owned()).or_default().push((to_id(id), destination));
-            }
-        }
-        let look = async |(folder, all): (PathBuf, Vec<(u64, PathBuf)>)| {
-            let missing =
-                move || Ok(all.into_iter().filter(|(_, path)| !path.exists()).map(|(id, _)| id).collect::<Vec<_>>());
-            self.node
-                .clock()
-                .timeout(LOOK_WITHIN, self.node.run_at(&folder, missing))
-                .await
-                .ok()
-                .and_then(Result::ok)
-                .unwrap_or_default()
-        };
-        Ok(join_all(by_folder.into_iter().map(look)).await.concat())
     }
 
     /// Goes on with a download that was stopped or has failed.

@@ -16,6 +16,7 @@ use super::{
     versions::DRIVE_MISSING,
 };
 use crate::{
+    formats::codes::link::Kind,
     model::{FileId, write_warning},
     node::publications::Publications,
     problem::{NextStep, NodeProblem},
@@ -186,6 +187,10 @@ impl Publications {
             finding.doubt = fate.doubt;
         } else if !has_changed && !is_followed && record.version.original.is_some() {
             finding.has_original_changed = self.check_original(record.version).await;
+        } else if !has_changed && !is_followed {
+            let (has_new_files, looking) = self.look_for_new_files(record.version).await;
+            finding.has_new_files = has_new_files;
+            return Ok((finding, took + looking));
         }
         Ok((finding, took))
     }
@@ -230,6 +235,26 @@ impl Publications {
         let missing = "its original is not there; the cleaned copy stays shared";
         self.executor.report(row, Event::Obstacle(has_changed.is_none().then(|| missing.to_owned()))).await;
         has_changed == Some(true)
+    }
+
+    /// Returns whether the user's folder has got files that a version lacks, and the time that its drive has taken.
+    async fn look_for_new_files(&self, version: Version) -> (bool, Duration) {
+        if version.publication.metadata.kind != Kind::Collection || self.is_dropped(&version) {
+            return (false, Duration::ZERO);
+        }
+        let (path, publications) = (version.source_path().to_owned(), self.clone());
+        let looking = self.node.run_in(&path, move || {
+            let Publications { node, contents, .. } = &publications;
+            let started = node.clock().now();
+            let published = node.store().entries(version.publication.row)?;
+            let scan =
+                Scan::take_own_around(version.source_path(), version.choices.extras(), &contents.fetched, &published)?;
+            let names: BTreeSet<_> = published.iter().map(|file| file.name.as_str()).collect();
+            // The node may have held some files back. Their names alone are no news.
+            let has_changed = Some(scan.digest()) != version.choices.digest;
+            Ok((has_changed && scan.files().any(|file| !names.contains(file.name)), node.clock().elapsed(started)))
+        });
+        looking.await.unwrap_or_default()
     }
 
     /// Finds out which sources have not changed during the node's absence. It reads no file.

@@ -115,14 +115,16 @@ impl Publications {
             let publication = add_cleaning(publication, &version);
             let has_user_files = !self.is_dropped(&version);
             let Version { publication: saved, choices, lessor, original, is_unreadable, .. } = version;
+            let follow_link = choices.signer.as_ref().map(|signer| {
+                let network = self.node.config().network.clone();
+                FollowLink { network, key: signer.key(), is_unlisted: saved.metadata.is_unlisted() }.to_string()
+            });
+            let lasting_link = follow_link.clone().filter(|_| choices.follow || !has_user_files);
             ListedPublication {
                 unlisted: saved.metadata.is_unlisted(),
-                share_link: match choices.signer {
-                    Some(signer) => {
-                        FollowLink { network: self.node.config().network.clone(), key: signer.key() }.to_string()
-                    }
-                    None => to_short(&publication.link),
-                },
+                share_link: lasting_link.unwrap_or_else(|| to_short(&publication.link)),
+                follow_link,
+                has_new_files: self.executor.inspect(saved.row, |slot| slot.record.has_new_files) == Some(true),
                 drive_silent: publication.reason == Some(self.explain_silence(&saved.path))
                     || self.overdue.contains(saved.row),
                 undecided: !choices.follow && !choices.declined && has_user_files && !is_unreadable,

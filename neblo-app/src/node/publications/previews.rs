@@ -1,6 +1,6 @@
 //! Makes thumbnails of a folder's photos in the background, and publishes them beside it (design D39).
 //!
-//! The previews are an ordinary publication that no list shows. They share the key of their folder's lease, and end with their folder.
+//! The previews are an ordinary publication that no list shows. They are signed with the keys of their folder, and end with their folder.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -249,9 +249,13 @@ impl Publications {
         };
         write().map_err(explain)?;
         let hashed = hash_file(&path, &self.contents.outboards, &mut |_| ControlFlow::Continue(())).map_err(explain)?;
+        let mut previews = Metadata::previews(&metadata.root, hashed.root, hashed.len);
+        if let Some(signer) = &folder.choices.signer {
+            signer.sign_previews(&mut previews);
+        }
         let publication = Publication {
             row: 0,
-            metadata: Metadata::previews(&metadata.root, hashed.root, hashed.len),
+            metadata: previews,
             path,
             copy: None,
             fingerprint: hashed.fingerprint,

@@ -1,10 +1,13 @@
-//! Encodes a publication: as a row with its metadata and rows with a folder's files, or as one unlisted row.
+//! Encodes a publication: as a row with its metadata and rows with a folder's files, or as unlisted rows.
 
 use neblo_protocol::interface::{Announcement, Failure};
 
 use super::ledger::Lessor;
 use crate::{
-    formats::metadata::{Metadata, inside::FileList, unlisted::write_unlisted},
+    formats::metadata::{
+        inside::FileList,
+        unlisted::{seal_version, write_unlisted},
+    },
     storage::store::{Entry, Publication, PublicationState},
 };
 
@@ -24,20 +27,23 @@ pub(super) fn encode_rows(
         PublicationState::Published => metadata.encode_since(since).map(add_lease),
         PublicationState::SourceLost => metadata.as_changed().encode_since(since),
     };
-    let (lists, listed_files) = encode_lists(metadata, files);
+    let (lists, listed_files) = encode_lists(publication, files);
     let lists = lists.into_iter().map(|list| create(derive_list_key(secret, &list), list)).collect();
     Ok((create(*secret, payload.map_err(|_| Failure::Invalid("metadata"))?), lists, listed_files))
 }
 
 /// Returns the secret keys of all rows of a publication.
 pub(super) fn list_secret_keys(publication: &Publication, files: &[Entry]) -> Vec<[u8; 32]> {
-    let (secret, (lists, _)) = (&publication.secret_key, encode_lists(&publication.metadata, files));
+    let (secret, (lists, _)) = (&publication.secret_key, encode_lists(publication, files));
     lists.iter().map(|list| derive_list_key(secret, list)).chain([*secret]).collect()
 }
 
-/// Encodes the rows that list a folder's files. Also returns the number of files in them.
-fn encode_lists(metadata: &Metadata, files: &[Entry]) -> (Vec<Vec<u8>>, usize) {
-    let files = files.iter().filter(|_| !metadata.is_unlisted()).map(|file| (file.name.as_str(), file.len()));
+/// Encodes the rows that list a folder's files, or its sealed version if it is unlisted. Also returns the number of files that they cover.
+fn encode_lists(Publication { metadata, secret_key, .. }: &Publication, files: &[Entry]) -> (Vec<Vec<u8>>, usize) {
+    if metadata.is_unlisted() {
+        return (Vec::from_iter(seal_version(metadata, secret_key)), files.len());
+    }
+    let files = files.iter().map(|file| (file.name.as_str(), file.len()));
     FileList::encode_all(metadata.root, files)
 }
 

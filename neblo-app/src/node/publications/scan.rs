@@ -55,16 +55,21 @@ impl Scan {
 
     /// Scans a source without touching the drives inside it, unless they have some of its `published` files. Those may hang.
     pub(super) fn take_around(path: &Path, extras: Extras, published: &[Entry]) -> Result<Self, NodeProblem> {
-        let real_path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let mut others = Vec::new();
-        for mount in list_mounts() {
-            if let Ok(inside) = mount.strip_prefix(&real_path)
-                && published.iter().all(|file| !Path::new(&file.name).starts_with(inside))
-            {
-                others.push(path.join(inside));
-            }
-        }
+        let others = list_other_drives(path, published);
         Self::take_with(path, extras, &mut |path, _| others.iter().any(|it| it == path).then_some(Foreign::Fetched))
+    }
+
+    /// Scans the user's folder without those drives, and without what a node has written into it.
+    pub(super) fn take_own_around(
+        path: &Path,
+        extras: Extras,
+        fetched: &Fetched,
+        published: &[Entry],
+    ) -> Result<Self, NodeProblem> {
+        let (others, mut filter) = (list_other_drives(path, published), fetched.create_filter(path)?);
+        Self::take_with(path, extras, &mut |path, is_folder| {
+            if others.iter().any(|it| it == path) { Some(Foreign::Fetched) } else { filter.judge(path, is_folder) }
+        })
     }
 
     fn take_with(
@@ -141,6 +146,20 @@ impl Scan {
         }
         *hasher.finalize().as_bytes()
     }
+}
+
+/// Lists the drives inside a source that have none of its `published` files.
+fn list_other_drives(path: &Path, published: &[Entry]) -> Vec<PathBuf> {
+    let real_path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let mut others = Vec::new();
+    for mount in list_mounts() {
+        if let Ok(inside) = mount.strip_prefix(&real_path)
+            && published.iter().all(|file| !Path::new(&file.name).starts_with(inside))
+        {
+            others.push(path.join(inside));
+        }
+    }
+    others
 }
 
 /// Reads the file's metadata. A failure tells the user the next step.

@@ -172,10 +172,12 @@ impl Versions {
         }
         earlier.truncate(MAX_EARLIER);
         let same_name = || self.named(&metadata.name).map(|it| &it.choices);
-        // No link would lead to the next version of what is unlisted.
         let is_listed = !metadata.is_unlisted();
         let follow = is_listed && (options.follow || same_name().any(|it| it.follow));
-        let signer = same_name().filter_map(|it| it.signer.clone()).max_by_key(|it| it.number).filter(|_| is_listed);
+        // Everybody has seen the key of a listed version, so an unlisted one needs another.
+        let signers = self.named(&metadata.name).filter(|it| is_listed || it.is_unlisted());
+        let signer = signers.filter_map(|it| it.choices.signer.clone()).max_by_key(|it| it.number);
+        let needs_signer = follow || metadata.kind == Kind::Collection;
         Choices {
             follow,
             declined: !is_listed || self.iter().any(|it| it.choices.declined),
@@ -190,7 +192,7 @@ impl Versions {
             hidden: options.hidden,
             secrets: options.secrets,
             earlier,
-            signer: signer.or_else(|| follow.then(|| Signer::random(rng))),
+            signer: if needs_signer { Some(signer.unwrap_or_else(|| Signer::random(rng))) } else { None },
             ..Choices::default()
         }
     }

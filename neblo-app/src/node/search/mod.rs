@@ -17,13 +17,23 @@ use super::{context::Context, failure};
 use crate::{
     config::Policy,
     formats::{
-        codes::link::{Inside, Kind},
-        metadata::{Metadata, media_type_of, versions::is_version_tag},
+        codes::{
+            follow::FollowLink,
+            link::{Inside, Kind},
+        },
+        metadata::{
+            Metadata, media_type_of,
+            publisher::{Publisher, Signatures},
+            versions::is_version_tag,
+        },
         query,
     },
-    model::{CommandSearchEvent, SearchEvent, SearchHit, SearchRequest},
+    model::{CommandSearchEvent, FolderState, SearchEvent, SearchHit, SearchRequest, SharedFolder},
     problem::{Code, NextStep, NodeProblem},
-    storage::{content::Root, index::Finding},
+    storage::{
+        content::Root,
+        index::{Finding, Listing, Order},
+    },
 };
 
 /// Most hits that a leader sends.
@@ -204,7 +214,7 @@ impl Search {
 
     /// Counts a hit, and describes it for the user.
     fn record_hit(&self, finding: Finding, found: &mut Found) -> CommandSearchEvent {
-        let Finding { metadata, since_day, is_outdated, file } = finding;
+        let Finding { metadata, since_day, is_outdated, publisher, file } = finding;
         let mut hit = describe_hit(&metadata, &self.node.config().network);
         let inside = file.map(|(path, size)| {
             let (above, name) =
@@ -221,8 +231,45 @@ impl Search {
         if let Some(numbered) = &found.numbered {
             numbered.lock().push(hit.link.clone());
         }
-        let replaces = metadata.earlier().filter(|_| inside.is_none()).map(hex::encode).collect();
-        CommandSearchEvent { since_day, is_outdated, replaces, inside, ..SearchEvent::Hit(hit).into() }
+        let folder = self.describe_folder(&metadata, publisher);
+        CommandSearchEvent { since_day, is_outdated, folder, inside, ..SearchEvent::Hit(hit).into() }
+    }
+
+    fn describe_folder(&self, metadata: &Metadata, publisher: Publisher) -> Option<SharedFolder> {
+        if metadata.kind != Kind::Collection {
+            return None;
+        }
+        let network = &self.node.config().network;
+        let follow_link = publisher.signer.map(|key| FollowLink { network: network.clone(), key, is_unlisted: false });
+        Some(SharedFolder {
+            link: metadata.link(network).to_string(),
+            name: metadata.name.clone(),
+            size: metadata.size,
+            root: hex::encode(metadata.root),
+            follow_link: follow_link.map(|link| link.to_string()),
+            publisher,
+        })
+    }
+
+    /// Tells what has become of a folder that a search has found. It asks no leader.
+    pub(crate) async fn check_folder(&self, folder: SharedFolder) -> Result<FolderState, NodeProblem> {
+        let root = *self.node.parse_target(&folder.link)?.root();
+        if self.node.catalogue.state() != CatalogueState::Whole {
+            return Ok(FolderState::default());
+        }
+        let is_listed = !self.node.list_publishers(root).await.is_empty();
+        let mut newer = self.node.find_newer(&root, &folder.publisher, false).await;
+        if newer.is_some() && is_listed && !self.is_outdated(root).await? {
+            newer = None;
+        }
+        let newer = newer.and_then(|metadata| self.describe_folder(&metadata, folder.publisher));
+        Ok(FolderState { is_unshared: !is_listed && !self.node.is_cut_off(), newer })
+    }
+
+    async fn is_outdated(&self, root: Root) -> Result<bool, NodeProblem> {
+        let today = self.node.today();
+        let search = move |listing: &Listing| listing.search(&query::Query::Root(root), Order::Date, 1, false, today);
+        Ok(self.node.catalogue.read(search).await?.hits.iter().all(|hit| hit.is_outdated))
     }
 
     /// The link of a numbered hit.
@@ -282,13 +329,11 @@ impl Search {
                 _ => break,
             };
             // A folder that was published again may be there twice.
-            let name_earlier = |it: &Metadata| it.earlier().map(|root| (it.name.clone(), root)).collect::<Vec<_>>();
-            let outdated: BTreeSet<_> = hits.iter().flat_map(|(_, metadata)| name_earlier(metadata)).collect();
-            let is_outdated = |it: &Metadata| outdated.contains(&(it.name.clone(), it.root));
+            let current = list_current(&hits);
             if found.numbered.is_some() {
                 // People want to see what is new.
                 let age = |hit: &Hit| Metadata::decode_since(&hit.payload).map_or(u32::MAX, |day| u32::MAX - day);
-                hits.sort_by_key(|(hit, metadata)| (is_outdated(metadata), age(hit)));
+                hits.sort_by_key(|(hit, metadata)| (!current.contains(&metadata.root), age(hit)));
             }
             for (hit, metadata) in hits {
                 // Publications of one content become one hit, because the link names only the content.
@@ -301,7 +346,9 @@ impl Search {
                 }
                 // A day in the future is wrong.
                 let since_day = Metadata::decode_since(&hit.payload).filter(|day| *day <= self.node.today());
-                let finding = Finding { is_outdated: is_outdated(&metadata), metadata, since_day, file: None };
+                let is_outdated = !current.contains(&metadata.root);
+                // Another leader may know of a second publisher.
+                let finding = Finding { is_outdated, metadata, since_day, publisher: Publisher::default(), file: None };
                 if events.send(self.record_hit(finding, found)).await.is_err() {
                     return Ok(leaders);
                 }
@@ -315,6 +362,18 @@ impl Search {
         found.is_cut = seen.values().any(|hits| hits.len() >= wanted.min(MAX_HITS_OF_LEADER));
         Ok(leaders)
     }
+}
+
+/// Lists the roots of those hits that no other hit of their publisher replaces.
+fn list_current(hits: &[(Hit, Metadata)]) -> BTreeSet<Root> {
+    let signed: Vec<_> = hits.iter().map(|(hit, it)| (it, Signatures::read(&hit.payload, it))).collect();
+    let mut current = BTreeSet::new();
+    for (metadata, signatures) in &signed {
+        if !signed.iter().any(|(other, proof)| proof.may_replace(signatures) && other.replaces(&metadata.root)) {
+            current.insert(metadata.root);
+        }
+    }
+    current
 }
 
 fn clamp_limit(request: &SearchRequest) -> usize {

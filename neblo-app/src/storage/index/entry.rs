@@ -2,7 +2,7 @@
 
 use crate::{
     formats::{
-        metadata::{Metadata, extension_of},
+        metadata::{Metadata, extension_of, versions::is_version_tag},
         spelling::{fold, fold_spellings, is_symbol, split_joined_words},
     },
     storage::content::Root,
@@ -24,7 +24,8 @@ pub(crate) struct Entry {
 
 impl Entry {
     pub(crate) fn new(metadata: &Metadata) -> Self {
-        let texts = [&metadata.name].into_iter().chain(metadata.tags.values());
+        let chosen = metadata.tags.iter().filter(|(key, _)| !is_version_tag(key));
+        let texts = [&metadata.name].into_iter().chain(chosen.map(|(_, value)| value));
         Self {
             words: write_words(texts.map(String::as_str)),
             size: metadata.size,

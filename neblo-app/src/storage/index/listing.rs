@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use neblo_behaviour::{OverlayAddr, swarm::Hit};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,12 @@ use super::{
 use crate::{
     formats::{
         codes::link::Kind,
-        metadata::{Metadata, inside::FileList, versions::find_newer},
+        metadata::{
+            Metadata,
+            inside::FileList,
+            publisher::{Publisher, Signatures},
+            versions::find_newer,
+        },
         query::Query,
     },
     storage::content::Root,
@@ -49,6 +55,16 @@ struct Listed {
     /// The day from which on it is shared, and a number that grows with the time at which this node has heard of it.
     age: (Option<u32>, u64),
     is_folder: bool,
+    /// They are checked when a search first needs them.
+    signatures: OnceLock<Signatures>,
+}
+
+impl Listed {
+    fn signatures(&self) -> &Signatures {
+        self.signatures.get_or_init(|| {
+            Metadata::decode(&self.payload).map(|it| Signatures::read(&self.payload, &it)).unwrap_or_default()
+        })
+    }
 }
 
 /// Some of the files in a folder. Only their words are ready, so that a list takes little more memory than its payload.
@@ -64,8 +80,10 @@ pub(crate) struct Finding {
     /// The publication.
     pub(crate) metadata: Metadata,
     pub(crate) since_day: Option<u32>,
-    /// Whether another publication says that it is a newer version.
+    /// Whether all who share it have a newer version.
     pub(crate) is_outdated: bool,
+    /// The keys of a folder's publisher.
+    pub(crate) publisher: Publisher,
     /// Path and size, if the hit is a file inside this folder.
     pub(crate) file: Option<(String, u64)>,
 }
@@ -96,7 +114,10 @@ impl Listing {
         if let Ok(metadata) = Metadata::decode(&payload) {
             if metadata.is_listed() {
                 let (age, is_folder) = ((Metadata::decode_since(&payload), arrival), metadata.kind == Kind::Collection);
-                self.listed.insert(place, Listed { entry: Entry::new(&metadata), payload, age, is_folder });
+                self.listed.insert(
+                    place,
+                    Listed { entry: Entry::new(&metadata), payload, age, is_folder, signatures: OnceLock::new() },
+                );
             }
         } else if let Some(list) = FileList::decode(&payload) {
             self.inside.insert((list.folder, place), Inside { words: write_words(list.list_names()), payload });
@@ -121,6 +142,7 @@ impl Listing {
             if looks_inside && !found.is_cut {
                 self.find_inside(&matcher, limit, today, &mut found);
             }
+            self.check_versions(&mut found.hits);
             found
         };
         Some(search(Strictness::Parts))
@@ -138,17 +160,31 @@ impl Listing {
         });
         let mut roots = BTreeSet::new();
         let mut distinct = matching.into_iter().map(|(_, it)| it).filter(|it| roots.insert(it.entry.root));
-        let mut hits: Vec<_> = distinct.by_ref().take(limit).filter_map(|it| describe(it, today)).collect();
+        let hits: Vec<_> = distinct.by_ref().take(limit).filter_map(|it| describe(it, today)).collect();
+        Findings { hits, is_cut: distinct.next().is_some() }
+    }
+
+    /// Finds out who has published the hits, and puts those last that are outdated.
+    fn check_versions(&self, hits: &mut [Finding]) {
+        let mut rows: BTreeMap<_, Vec<&Listed>> = hits.iter().map(|hit| (hit.metadata.root, Vec::new())).collect();
+        for listed in self.listed.values() {
+            rows.entry(listed.entry.root).and_modify(|same| same.push(listed));
+        }
         let versioned: Vec<_> = self.listed.values().filter(|it| !it.entry.tags.is_empty()).collect();
-        for hit in &mut hits {
-            let is_newer = Matcher::new(&find_newer(&hit.metadata.root), Strictness::Words);
-            let mut newer =
-                versioned.iter().filter(|it| is_newer.matches(&it.entry)).filter_map(|it| describe(it, today));
-            hit.is_outdated =
-                newer.any(|it| it.metadata.name == hit.metadata.name && it.metadata.root != hit.metadata.root);
+        let mut verdicts = BTreeMap::new();
+        for (root, same) in rows {
+            let is_newer = Matcher::new(&find_newer(&root), Strictness::Words);
+            let newer: Vec<_> =
+                versioned.iter().filter(|it| it.entry.root != root && is_newer.matches(&it.entry)).collect();
+            let is_outdated =
+                same.iter().all(|old| newer.iter().any(|new| new.signatures().may_replace(old.signatures())));
+            let folders = same.iter().filter(|it| it.is_folder);
+            verdicts.insert(root, (is_outdated, Publisher::find_common(folders.map(|it| it.signatures().publisher))));
+        }
+        for hit in hits.iter_mut() {
+            (hit.is_outdated, hit.publisher) = verdicts.get(&hit.metadata.root).copied().unwrap_or_default();
         }
         hits.sort_by_key(|hit| hit.is_outdated);
-        Findings { hits, is_cut: distinct.next().is_some() }
     }
 
     /// Adds matching files inside folders, those of the newest folder first.
@@ -158,7 +194,10 @@ impl Listing {
         let (mut roots, mut read) = (BTreeSet::new(), 0_usize);
         for folder in folders.into_iter().filter(|it| roots.insert(it.entry.root)) {
             let mut files = BTreeMap::new();
-            for list in self.list_inside(folder.entry.root).filter(|list| matcher.may_match(&list.words)) {
+            // A folder that is a hit itself would make each of its files one.
+            let folder_words = if matcher.matches(&folder.entry) { "" } else { &*folder.entry.words };
+            let lists = self.list_inside(folder.entry.root);
+            for list in lists.filter(|list| matcher.may_match(&[&list.words, folder_words])) {
                 read += 1;
                 found.is_cut |= read > MAX_LISTS_READ;
                 let all = FileList::decode(&list.payload)
@@ -166,7 +205,8 @@ impl Listing {
                     .into_iter()
                     .flat_map(FileList::into_files);
                 files.extend(all.filter(|(path, size)| {
-                    matcher.matches(&Entry::new(&Metadata::file(path.clone(), Root::default(), *size)))
+                    let file = Entry::new(&Metadata::file(path.clone(), Root::default(), *size));
+                    matcher.matches(&Entry { words: [&file.words, folder_words].concat().into(), ..file })
                 }));
             }
             let room = limit.saturating_sub(found.hits.len());
@@ -196,5 +236,5 @@ impl Listing {
 
 fn describe(listed: &Listed, today: u32) -> Option<Finding> {
     let (metadata, since_day) = (Metadata::decode(&listed.payload).ok()?, listed.age.0.filter(|day| *day <= today));
-    Some(Finding { metadata, since_day, is_outdated: false, file: None })
+    Some(Finding { metadata, since_day, is_outdated: false, publisher: Publisher::default(), file: None })
 }

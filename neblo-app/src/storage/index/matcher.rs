@@ -67,7 +67,7 @@ impl Matcher {
 
     pub(crate) fn matches(&self, entry: &Entry) -> bool {
         match self {
-            Self::Words(_) => self.may_match(&entry.words),
+            Self::Words(_) => self.may_match(&[&entry.words]),
             Self::All(parts) => parts.iter().all(|part| part.matches(entry)),
             Self::Any(parts) => parts.iter().any(|part| part.matches(entry)),
             Self::Not(part) => !part.matches(entry),
@@ -88,9 +88,11 @@ impl Matcher {
     }
 
     /// Returns false if no entry can match whose words are among these.
-    pub(crate) fn may_match(&self, words: &str) -> bool {
+    pub(crate) fn may_match(&self, words: &[&str]) -> bool {
         match self {
-            Self::Words(spellings) => spellings.iter().any(|spelling| spelling.find(words.as_bytes()).is_some()),
+            Self::Words(spellings) => {
+                spellings.iter().any(|spelling| words.iter().any(|words| spelling.find(words.as_bytes()).is_some()))
+            }
             Self::All(parts) => parts.iter().all(|part| part.may_match(words)),
             Self::Any(parts) => parts.iter().any(|part| part.may_match(words)),
             Self::Not(_) | Self::Size(..) | Self::Type(_) => true,

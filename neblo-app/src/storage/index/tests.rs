@@ -7,7 +7,7 @@ use neblo_protocol::Blob;
 use super::*;
 use crate::{
     formats::{
-        metadata::inside::FileList,
+        metadata::{inside::FileList, lease::Lease, signed::Signer},
         query::{parse, tests::any_query},
     },
     storage::content::empty_root,
@@ -318,6 +318,37 @@ fn find_names(listing: &Listing, query: &str, order: Order) -> Vec<String> {
 }
 
 #[test]
+fn only_the_key_of_a_row_makes_it_outdated() {
+    let version = |number: u8, replaced: u8| {
+        let mut folder = Metadata::collection("trip".into(), [number; 32], 10, 50);
+        folder.replace(&[[replaced; 32]]);
+        folder
+    };
+    let lease = |folder: Metadata, key: u8| {
+        Lease::sign([key; 32], 1, TODAY, &folder).unwrap().add_to(&folder.encode().unwrap()).unwrap()
+    };
+    let mut signer = Signer::random(&mut rand::rng());
+    let [first, second] = [version(1, 2), version(2, 1)].map(|mut folder| {
+        signer.sign(&mut folder, 0).unwrap();
+        folder.encode().unwrap()
+    });
+    for (rows, outdated) in [
+        (vec![lease(version(1, 0), 7), lease(version(2, 1), 7)], &[1][..]),
+        (vec![lease(version(1, 0), 7), lease(version(2, 1), 8)], &[]),
+        (vec![lease(version(1, 0), 7), lease(version(1, 0), 8), lease(version(2, 1), 8)], &[]),
+        (vec![version(1, 0).encode().unwrap(), version(2, 1).encode().unwrap()], &[]),
+        // Somebody has given the first version a tag that names the second.
+        (vec![first, second], &[1]),
+    ] {
+        let mut listing = Listing::default();
+        (0..).zip(rows).for_each(|(row, payload)| list(&mut listing, row, payload));
+        let hits = listing.search(&parse("trip").unwrap(), Order::Date, 9, false, TODAY).hits;
+        let found: Vec<_> = hits.iter().filter(|hit| hit.is_outdated).map(|hit| hit.metadata.root[0]).collect();
+        assert_eq!((hits.len(), &found[..]), (2, outdated));
+    }
+}
+
+#[test]
 fn a_user_finds_parts_of_words_and_files_inside_folders() {
     let mut listing = fill_listing();
     for (query, names) in [
@@ -328,6 +359,8 @@ fn a_user_finds_parts_of_words_and_files_inside_folders() {
         ("track 1", &["track 1.mp3"]),
         ("tr", &["track 12.mp3", "track 1.mp3", "Trips"]),
         ("img_204", &["coast/IMG_2041.jpg"]),
+        ("trips img", &["coast/IMG_2041.jpg"]),
+        ("trips", &["Trips"]),
         ("coast type:image size:=20", &["coast/IMG_2041.jpg"]),
         ("metadata", &[]),
     ] {

@@ -5,10 +5,14 @@
 use std::{collections::BTreeSet, path::PathBuf};
 
 use rusqlite::{OptionalExtension, Row, params};
+use serde::{Deserialize, Serialize};
 
 use super::{Store, StoreError, decode_path, encode_path};
 use crate::{
-    formats::codes::link::{Kind, Target},
+    formats::{
+        codes::link::{Kind, Target},
+        metadata::publisher::Publisher,
+    },
     storage::content::Root,
 };
 
@@ -70,6 +74,21 @@ pub(crate) struct Download {
     pub created: i64,
     /// Time of the last change.
     pub updated: i64,
+}
+
+/// What connects a download with other versions of its content.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct DownloadDetails {
+    pub publisher: Publisher,
+    /// The `neblo-follow:` link whose latest version the user has asked for.
+    pub follow_link: Option<String>,
+    /// Whether it adds to the folder of an earlier download.
+    pub is_update: bool,
+    /// The number of files that a folder lacked when the others were put in place.
+    pub left_out: usize,
+    /// Its conflicts with the user's own files.
+    pub note: Option<String>,
 }
 
 /// State of a download.
@@ -234,6 +253,37 @@ impl Store {
         self.execute("UPDATE downloads SET inside = ? WHERE id = ?", params![inside, id]).map(drop)
     }
 
+    /// Saves the version that a download fetches now.
+    pub(crate) fn set_download_version(&self, id: DownloadId, version: &NewDownload) -> Result<(), StoreError> {
+        let NewDownload { target, destination, part, size, .. } = version;
+        let (destination, part) = (encode_path(destination), encode_path(part));
+        self.execute(
+            "UPDATE downloads SET target = ?, root = ?, destination = ?, part = ?, size = ?, updated = ? WHERE id = ?",
+            params![target.to_string(), &target.root()[..], destination, part, size.cast_signed(), self.unix_now(), id],
+        )
+        .map(drop)
+    }
+
+    /// Reads the details of a download. Damaged ones count as none, so they lead to no other version or folder.
+    pub(crate) fn download_details(&self, id: DownloadId) -> Result<DownloadDetails, StoreError> {
+        let saved: Option<String> = self.read_value("SELECT details FROM downloads WHERE id = ?", [id])?;
+        Ok(decode_details(saved))
+    }
+
+    pub(crate) fn change_download_details(
+        &self,
+        id: DownloadId,
+        change: impl FnOnce(&mut DownloadDetails),
+    ) -> Result<(), StoreError> {
+        self.write(|tx| {
+            let saved = tx.query_row("SELECT (SELECT details FROM downloads WHERE id = ?)", [id], |row| row.get(0))?;
+            let mut details = decode_details(saved);
+            change(&mut details);
+            let changed = serde_json::to_string(&details).ok();
+            tx.execute("UPDATE downloads SET details = ? WHERE id = ?", params![changed, id]).map(drop)
+        })
+    }
+
     /// All downloads, in the order of their start.
     pub(crate) fn downloads(&self) -> Result<Vec<Download>, StoreError> {
         let rows = self.read(|db| {
@@ -267,6 +317,10 @@ impl Store {
         self.wipe()?;
         rows.into_iter().map(|row| row.ok_or_else(|| self.row_error("download"))).collect()
     }
+}
+
+fn decode_details(saved: Option<String>) -> DownloadDetails {
+    saved.and_then(|saved| serde_json::from_str(&saved).ok()).unwrap_or_default()
 }
 
 /// Reads a row. `None` if its state is unknown.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
-use super::{DownloadId, MAX_DOWNLOADS, NewDownload, Store, StoreError, encode_path};
+use super::{DownloadId, MAX_DOWNLOADS, Store, StoreError, encode_path};
 use crate::storage::content::Root;
 
 /// The user's subscription to each version of a link.
@@ -54,17 +54,6 @@ impl Store {
         let sql =
             "UPDATE downloads SET overwrite = ?, hidden = ?, allow_weak = ?, state = 0, error = NULL WHERE id = ?";
         self.execute(sql, params![overwrite, hidden, allow_weak, id]).map(drop)
-    }
-
-    /// Saves the version that it fetches now.
-    pub(crate) fn set_follow_version(&self, id: DownloadId, version: &NewDownload) -> Result<(), StoreError> {
-        let NewDownload { target, destination, part, size, .. } = version;
-        let (destination, part) = (encode_path(destination), encode_path(part));
-        self.execute(
-            "UPDATE downloads SET target = ?, root = ?, destination = ?, part = ?, size = ?, updated = ? WHERE id = ?",
-            params![target.to_string(), &target.root()[..], destination, part, size.cast_signed(), self.unix_now(), id],
-        )
-        .map(drop)
     }
 
     pub(crate) fn follow(&self, id: DownloadId) -> Result<Option<Follow>, StoreError> {

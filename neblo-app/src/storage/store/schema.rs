@@ -169,6 +169,8 @@ pub(super) const MIGRATIONS: &[&str] = &[
     // The same records as in the kept folder, whose disk may be missing. The keeper moves the rows of `kept_copies` here.
     "CREATE TABLE kept_records (lease BLOB PRIMARY KEY, record BLOB NOT NULL) STRICT;",
     "
+    -- What connects a download with other versions of its content.
+    ALTER TABLE downloads ADD COLUMN details TEXT;
     -- The drives on which the node has last seen the user's files.
     ALTER TABLE publications ADD COLUMN sighting TEXT;
     -- The entries of `copies/` that this database has made.

@@ -177,7 +177,7 @@ mod tests {
             name: "our holiday.mp4".into(),
             kind: Kind::File,
         };
-        let follow = FollowLink { network: link.network.clone(), key: [9; 32] }.to_string();
+        let follow = FollowLink { network: link.network.clone(), key: [9; 32], is_unlisted: false }.to_string();
         for (width, line_break) in [(20, "\n"), (40, "\n> "), (72, "=\n")] {
             let wrap = |text: &str| {
                 text.as_bytes().chunks(width).map(String::from_utf8_lossy).collect::<Vec<_>>().join(line_break)

@@ -11,3 +11,4 @@ mod following;
 mod harness;
 mod keepers;
 mod seeds;
+mod versions;

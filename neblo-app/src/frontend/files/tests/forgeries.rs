@@ -113,6 +113,41 @@ fn the_previews_of_a_folder_need_the_key_of_its_lease() {
 }
 
 #[test]
+fn previews_count_only_if_each_publisher_of_their_folder_has_signed_them() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net).await;
+        let signers = [(); 2].map(|()| Signer::random(&mut rand::rng()));
+        // Each case has the signers of the folder, those of the previews with their content, and whether they are fetched.
+        let cases = [
+            (&[0][..], &[(1, 7)][..], false),
+            (&[0, 1], &[(1, 7)], false),
+            (&[0, 1], &[(0, 6), (1, 7)], false),
+            (&[0, 1], &[(0, 6), (1, 6)], true),
+            (&[0], &[(0, 6)], true),
+        ];
+        for ((publishers, makers, is_fetched), number) in cases.into_iter().zip(10..) {
+            let folder = Metadata::collection("album".into(), [number; 32], 50, 900);
+            let mut rows = Vec::new();
+            for publisher in publishers {
+                let mut signed = folder.clone();
+                signers[*publisher].clone().sign(&mut signed, 0).unwrap();
+                rows.push(circle.offer(|_| signed.encode().unwrap()).await);
+            }
+            for (maker, content) in makers {
+                let mut previews = Metadata::previews(&folder.root, [number * content; 32], 900);
+                signers[*maker].sign_previews(&mut previews);
+                rows.push(circle.offer(|_| previews.encode().unwrap()).await);
+            }
+            let link = folder.link(circle.network()).to_string();
+            let reading = circle.user.node().service().downloads.read_thumbnail(&link);
+            assert_eq!(opens_stream(&circle, reading).await, is_fetched, "{publishers:?} {makers:?}");
+            // A fetch that has begun must not count for the next case.
+            circle.user.node().service().downloads.forget_viewed().await.unwrap();
+        }
+    });
+}
+
+#[test]
 fn nobody_learns_an_unlisted_root_by_copying_its_row() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
@@ -139,7 +174,7 @@ fn a_followed_link_never_leads_back_to_an_older_version() {
         for (version, is_followed) in [(second, true), (first, false), (third, true)] {
             net.wait_until(async || circle.user.handle().catalogue().list().is_empty()).await;
             let _row = circle.offer(|_| version.encode().unwrap()).await;
-            let link = FollowLink { network: circle.network().to_owned(), key: signer.key() };
+            let link = FollowLink { network: circle.network().to_owned(), key: signer.key(), is_unlisted: false };
             let latest = circle.user.node().service().downloads.find_latest(link, false).await;
             assert_eq!(latest.ok().map(|link| link.root), is_followed.then_some(version.root));
         }

@@ -1,5 +1,6 @@
 //! Looks into a published folder: lists its files, and finds one by its path.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,6 +139,20 @@ fn find_path(manifest: &Manifest, inside: Inside) -> Result<(Inside, Option<Mani
     }
     Err(NodeProblem::new(Code::NotFound, format!("there is no {} in {}", inside.path, inside.folder.name))
         .next(NextStep::ListFolder { link: inside.folder.short().to_string() }))
+}
+
+/// Returns the list of the `wanted` files, with the attributes that another version of their folder gives them.
+pub(super) fn select_same(
+    wanted: &Manifest,
+    source: &Manifest,
+    attributes: &[Attributes],
+) -> Result<(Vec<u8>, Vec<Attributes>), NodeProblem> {
+    let list = wanted.encode().map_err(|error| NodeProblem::failed(error.to_string()))?;
+    if attributes.len() != source.files().len() {
+        return Ok((list, Vec::new()));
+    }
+    let by_root: BTreeMap<_, _> = source.files().iter().map(|file| file.root).zip(attributes.iter().copied()).collect();
+    Ok((list, wanted.files().iter().map(|file| by_root.get(&file.root).copied().unwrap_or_default()).collect()))
 }
 
 /// Selects the files below `path`. Returns their list as if that folder were published alone, and their attributes.

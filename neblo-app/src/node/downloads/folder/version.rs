@@ -1,4 +1,4 @@
-//! Fetches one version of a followed link through the staging folder, and lets its [`Mirror`] put it in place.
+//! Fetches one version of a followed link, or an update, through the staging folder, and lets its [`Mirror`] put it in place.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     super::{
         drives::OpenFolder, fetch_failure::FetchFailure, progress::DownloadProgress, publishers::Publishers,
-        request::DownloadRequest,
+        request::DownloadRequest, updates::list_written,
     },
     Item, Missing,
     choice::list_names,
@@ -47,9 +47,13 @@ impl Downloads {
     ) -> Result<(Todo, Update), NodeProblem> {
         let row = progress.borrow().transfer.id.cast_signed();
         let (store, download, staging) = (self.node.store().clone(), download.clone(), staging.to_owned());
+        let data_dir = self.node.data.path().to_owned();
         let preparing = above.run(move || {
             let (destination, is_folder) = (&download.destination, download.link.kind == Kind::Collection);
-            let written = store.written_files(row)?.as_deref().map(Written::decode);
+            let written = match download.is_update {
+                true => Some(list_written(&store, &data_dir, destination)?),
+                false => store.written_files(row)?.as_deref().map(Written::decode),
+            };
             let mut mirror =
                 Mirror::new(destination, &staging, is_folder, written, download.overwrite).with_umask(download.umask);
             let mut todo = Todo::default();
@@ -96,8 +100,9 @@ impl Downloads {
             let outcome = mirror.commit(&items, &empty_folders, save)?;
             let note = describe_conflicts(&outcome);
             if note.is_some() {
-                tracing::info!(target: "neblo", "a followed folder has changes of your own, which stay; the list of downloads names them");
+                tracing::info!(target: "neblo", "a downloaded folder has changes of your own, which stay; the list of downloads names them");
                 store.change_follow(row, |follow| follow.note.clone_from(&note))?;
+                store.change_download_details(row, |details| details.note.clone_from(&note))?;
             }
             Ok((outcome.missing, note))
         });

@@ -71,7 +71,7 @@ impl Downloads {
         }
         let version =
             NewDownload { target: Target::Link(link), destination, part, size, overwrite, hidden, allow_weak };
-        self.node.store().run(move |store| store.set_follow_version(row, &version)).await?;
+        self.node.store().run(move |store| store.set_download_version(row, &version)).await?;
         if whole_size.is_some() {
             // Its publisher may be away.
             let mut progress = DownloadProgress::new(describe_start(row, size, size, &download), 0);

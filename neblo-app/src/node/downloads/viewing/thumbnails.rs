@@ -2,17 +2,14 @@
 //!
 //! If they do not come at once, the node turns to the files on this computer.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
-use futures::{
-    StreamExt,
-    future::{Either, select},
-};
-use neblo_behaviour::{Clock, swarm::LookupEvent};
+use futures::future::{Either, select};
+use neblo_behaviour::Clock;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
@@ -22,11 +19,10 @@ use crate::{
         codes::link::{Inside, Kind, Link, Target, Wanted},
         metadata::{
             Metadata,
-            lease::Lease,
             previews::{HEADER, MAX_THUMBNAILS, PreviewIndex, decode_times, find_previews, hash_path},
         },
     },
-    node::{context::versions::WINDOW, downloads::Downloads},
+    node::downloads::Downloads,
     problem::{Code, NodeProblem},
     storage::{
         content::Root,
@@ -41,8 +37,6 @@ const MAX_KNOWN: usize = 16;
 const FAILED_FOR: Duration = Duration::from_secs(3);
 /// Time that the previews get before the node decodes a file itself.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// Hits that each leader sends.
-const LIMIT: u16 = 20;
 
 /// The previews of a folder, or a failure with its time.
 type Found = Arc<OnceCell<Result<Arc<(View, PreviewIndex)>, (NodeProblem, Instant)>>>;
@@ -182,30 +176,21 @@ impl Downloads {
         Ok((view, index))
     }
 
-    /// Anybody can announce previews for a folder. If the folder has a lease, only those with the same key count.
+    /// Anybody can announce previews, and the folder itself too. So only those count that each of its publishers has signed.
     async fn find_previews(&self, folder: &Root) -> Option<Metadata> {
-        let keys: BTreeSet<_> = self
-            .node
-            .catalogue
-            .leases
-            .read()
-            .iter()
-            .filter(|row| row.root == *folder)
-            .map(|row| row.lease.id.key)
-            .collect();
-        let mut lookup = self.node.search_tag(find_previews(folder), LIMIT, WINDOW, false);
-        while let Some(LookupEvent::Hits { hits, .. }) = lookup.next().await {
-            let found = hits.iter().filter(|hit| !self.node.is_revoked_copy(hit)).find_map(|hit| {
-                let metadata = Metadata::decode(&hit.payload)
-                    .ok()
-                    .filter(|it| it.kind == Kind::File && it.find_previewed() == Some(*folder))?;
-                let is_signed = Lease::read(&hit.payload, &metadata).is_some_and(|lease| keys.contains(&lease.id.key));
-                (keys.is_empty() || is_signed).then_some(metadata)
-            });
-            if found.is_some() {
-                return found;
+        let publishers = self.node.list_publishers(*folder).await;
+        let mut rows = self.node.list_signed_rows(find_previews(folder), false).await;
+        rows.retain(|(it, _)| it.kind == Kind::File && it.find_previewed() == Some(*folder));
+        let mut agreed: Option<BTreeMap<_, &Metadata>> = None;
+        for publisher in &publishers {
+            let signed = rows.iter().filter(|(_, signatures)| signatures.publisher.is_same(publisher));
+            let mut previews: BTreeMap<_, _> = signed.map(|(it, _)| ((it.root, it.len), it)).collect();
+            previews.retain(|content, _| agreed.as_ref().is_none_or(|agreed| agreed.contains_key(content)));
+            if previews.is_empty() {
+                return None;
             }
+            agreed = Some(previews);
         }
-        None
+        agreed?.into_values().next().cloned()
     }
 }

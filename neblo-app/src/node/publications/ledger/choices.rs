@@ -56,7 +56,7 @@ pub(crate) struct Choices {
     pub(crate) withheld: IgnoredAny,
     /// Roots of earlier versions. The latest comes first.
     pub(crate) earlier: Vec<Root>,
-    /// Signs the versions of a source that is followed.
+    /// Signs the versions of a folder, or of a file that is followed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) signer: Option<Signer>,
     /// The digest of the user's files when the node last read them.
@@ -74,10 +74,15 @@ impl Choices {
 
     /// Adds the tags that lead to this version. `now` is in seconds since 1970.
     pub(crate) fn add_tags(&mut self, metadata: &mut Metadata, now: u64) -> Result<(), NodeProblem> {
-        if let Some(signer) = &mut self.signer {
-            let no_room =
-                |_| NodeProblem::usage("its tags leave no room for a signature").advise("use fewer or shorter tags");
-            signer.sign(metadata, now).map_err(no_room)?;
+        let mut signed = metadata.clone();
+        if self.signer.as_mut().is_none_or(|signer| signer.sign(&mut signed, now).is_ok()) {
+            *metadata = signed;
+        } else if self.follow {
+            return Err(
+                NodeProblem::usage("its tags leave no room for a signature").advise("use fewer or shorter tags")
+            );
+        } else {
+            self.signer = None;
         }
         metadata.replace(&self.earlier);
         Ok(())

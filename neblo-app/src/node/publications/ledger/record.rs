@@ -91,6 +91,8 @@ pub(crate) struct Record {
     pub(super) is_checking: bool,
     /// Why its source cannot be served, or not fully.
     pub(crate) source_problem: Option<String>,
+    /// Whether its folder has got files that it lacks.
+    pub(crate) has_new_files: bool,
     /// A missing file that may come back with its drive.
     pub(crate) gone: Option<PathBuf>,
     pub(crate) moved_to: Option<PathBuf>,
@@ -126,6 +128,7 @@ impl Record {
             is_checked: false,
             is_checking: false,
             source_problem: None,
+            has_new_files: false,
             gone: None,
             moved_to: None,
             doubt: None,

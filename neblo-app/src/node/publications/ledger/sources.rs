@@ -31,6 +31,7 @@ impl Step<'_> {
         let Some(state) = finding.state.filter(|_| self.record.is_checked) else { return };
         self.record.moved_to = finding.moved_to;
         self.record.doubt = finding.doubt;
+        self.record.has_new_files = finding.has_new_files;
         self.record.sighted_times = finding.sighted_times;
         let is_edited = matches!(state, SourceState::PartlyLost(_) | SourceState::Lost { gone: None, .. });
         let is_shown = self.record.version.publication.state == PublicationState::Published;

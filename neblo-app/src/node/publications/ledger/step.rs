@@ -125,6 +125,7 @@ pub(crate) struct Finding {
     /// The inode number of an unchanged source. A backup or an editor may have put another file in its place.
     pub(crate) inode: Option<u64>,
     pub(crate) has_original_changed: bool,
+    pub(crate) has_new_files: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -188,20 +188,16 @@ fn a_new_version_during_a_download_reuses_its_data() {
     downloads.iter_mut().for_each(|(download, _)| download.wait_bytes(4 << 20, SOON));
     fs::rename(album.join("film"), album.join("holiday")).unwrap();
     share(&net.nodes[0], &album);
-    // Without --follow, a command takes one version. The same command then takes the new one.
-    let (once, into) = &mut downloads[0];
-    assert_eq!(once.wait_end(SOON), Some(4), "{:?}", once.error);
-    assert!(once.error.as_ref().unwrap()["hint"].as_str().unwrap().contains("the new version"));
-    *once = Download::start(&net.nodes[1], &link, into);
-    for (mut download, into) in downloads {
+    for ((mut download, into), follows) in downloads.into_iter().zip([false, true]) {
         assert_eq!(download.wait_end(SOON), Some(0), "{:?}", download.error);
-        assert!(download.resumed >= Some(4 << 20), "{:?}", download.resumed);
+        // Without --follow, it is still the same download.
+        assert!(!follows || download.resumed >= Some(4 << 20), "{:?}", download.resumed);
         assert!(fs::read(into.join("album/holiday")).unwrap() == film);
         assert_eq!([&into, &into.join("album")].map(|folder| fs::read_dir(folder).unwrap().count()), [1, 1]);
     }
 }
 
-/// In the test above, a download may notice the refused file or the end of its version first. Here, no file is refused.
+/// A plain link names its files, so a new version without them cannot help.
 #[test]
 #[ignore = "runs in .ci/long-tests"]
 fn a_version_that_ends_before_any_file_is_complete_is_not_found() {
@@ -211,9 +207,10 @@ fn a_version_that_ends_before_any_file_is_complete_is_not_found() {
     let album = net.path("album");
     fs::create_dir(&album).unwrap();
     fs::write(album.join("film"), bytes(64 << 20, 1)).unwrap();
-    let mut download = Download::start(&net.nodes[1], &share(&net.nodes[0], &album), &net.path("fetched"));
+    let link = net.nodes[0].publish(&album, &["--follow"]);
+    let mut download = Download::start(&net.nodes[1], &link, &net.path("fetched"));
     download.wait_bytes(1 << 20, SOON);
-    fs::write(album.join("titles"), "the end").unwrap();
+    fs::write(album.join("film"), "another cut").unwrap();
     share(&net.nodes[0], &album);
     assert_eq!(download.wait_end(SOON), Some(4), "{:?}", download.error);
     assert!(download.error.as_ref().unwrap()["hint"].as_str().unwrap().contains("the new version"));
