@@ -14,3 +14,4 @@ pub(crate) mod harness;
 mod keepers;
 mod paper;
 mod seeds;
+mod versions;

@@ -68,7 +68,7 @@ fn list_patches(node: &Node) -> Vec<PathBuf> {
 #[test]
 fn a_folder_is_cleaned_without_a_question_and_without_a_copy() {
     let (cleaned, untouched) = (["place.heic", "place.mov", "letter.docx", "wide.jpg"], ["voice.mp3", "plain.pdf"]);
-    let (mut net, album) = start(&[&cleaned[..], &untouched, &["place.dng"]].concat());
+    let (net, album) = start(&[&cleaned[..], &untouched, &["place.dng"]].concat());
     let photo = build_photo();
     write(&album.join("large.jpg"), &photo);
     let published = net.nodes[1].run(&["publish", album.to_str().unwrap()]).expect(7);
@@ -149,7 +149,7 @@ fn an_edit_counts_even_where_cleaning_hides_it() {
 
 #[test]
 fn the_user_may_share_places_and_dates_and_the_list_says_so() {
-    let (mut net, album) = start(&["place.jpg", "place.dng", "plain.png", "wide.jpg"]);
+    let (net, album) = start(&["place.jpg", "place.dng", "plain.png", "wide.jpg"]);
     let link = net.nodes[1].publish(&album, &["--no-clean", "--dates"]);
     let revealing = json!({ "files": 3, "examples": ["place.dng", "place.jpg", "wide.jpg"] });
     assert_eq!(list(&net.nodes[1])[0]["reveals"], revealing);
