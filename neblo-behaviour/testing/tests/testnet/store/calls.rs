@@ -137,6 +137,8 @@ fn nodes_that_leave_together_hand_everything_to_the_last_one() {
         join_all(leavers.into_iter().map(async |(node, _)| node.handle().shutdown().await.unwrap())).await;
         assert_eq!(list_addresses(&network.programs[0].backend).len(), values.len());
         network.add(1, Mode::Server).await;
+        // A client that has lost its gateway may have a ring of its own for a moment.
+        wait_for_ring(&net, [0, 2].map(|number| network.nodes[number].handle())).await;
         expect_values(&network.programs[1].store, &values).await;
     });
 }
