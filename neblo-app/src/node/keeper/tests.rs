@@ -463,6 +463,9 @@ fn a_folder_of_release_0_2_2_opens_whole_and_outlasts_a_lost_database() {
         let db = rusqlite::Connection::open(lab.data_dir().join(FILE_NAME)).unwrap();
         db.execute_batch(
             "DROP TABLE kept_records; DROP TABLE copies; ALTER TABLE publications DROP COLUMN sighting;
+             ALTER TABLE downloads DROP COLUMN details; DROP INDEX publications_by_patch; DROP INDEX entries_by_patch;
+             ALTER TABLE publications DROP COLUMN patch; ALTER TABLE collection_entries DROP COLUMN patch;
+             ALTER TABLE collection_entries DROP COLUMN patched_len;
              DELETE FROM settings WHERE key != 'keeper'; PRAGMA user_version = 13",
         )
         .unwrap();
