@@ -174,7 +174,9 @@ async fn main() -> Result<()> {
     }
     let last = nodes.last().context("no node")?;
     for neblo in [&last.chess, &last.music] {
-        println!("{}", String::from_utf8(neblo.ask("greetings", 2048, "hello").await?)?);
+        // The clients reach only the first node, so nobody could hide them from it.
+        let direct = neblo.clone().without_anonymity();
+        println!("{}", String::from_utf8(direct.ask("greetings", 2048, "hello").await?)?);
     }
     let mut shown = BTreeSet::new();
     // Three nodes get two greetings and a mode each, and the first one hears of its ban.
