@@ -30,7 +30,8 @@ fn a_clock_that_jumps_is_corrected_and_fails_no_put() {
         let jump = if net.seed() % 2 == 0 { YEAR } else { -YEAR };
         network.nodes[1].set_clock_offset(jump);
         net.advance(MINUTE).await;
-        assert_eq!(network.nodes[1].handle().clock_ahead(), -jump);
+        // Clocks travel as whole seconds.
+        assert!(network.nodes[1].handle().clock_ahead().abs_diff(-jump) <= 1);
         values.extend(put_values(network.store(0), 10..15).await);
         values.extend(put_values(network.store(1), 15..20).await);
         assert!(network.has_copies(&values, COPIES));
