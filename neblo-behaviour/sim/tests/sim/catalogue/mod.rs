@@ -78,7 +78,7 @@ fn start_filled(seed: u64, n: usize, size: usize, rows: usize) -> (Simulation, V
     let mut sim = start_ready_network(seed, n, size);
     let (all, mut members) = (sim.living(), list_members(&sim));
     // The youngest subgroup may have fewer than four people. Its members cannot hide, so they publish nothing.
-    members.retain(|peer| sim.node(*peer).subgroups().home().is_some_and(|home| home.list.members.len() >= 3));
+    members.retain(|peer| sim.node(*peer).subgroups().home().is_some_and(|home| home.list.members.len() >= 4));
     follow(&mut sim, &all);
     (0..rows).for_each(|nth| publish(&mut sim, members[nth % members.len()], nth));
     wait_for_rows(&mut sim, &all, rows, 30);

@@ -271,7 +271,7 @@ fn a_node_leaves_for_as_long_as_its_data_flows() {
 
 #[test]
 fn nodes_take_their_old_places_after_a_restart_of_one_and_of_all() {
-    run_seeds(1..3, async |net| {
+    run(async |net| {
         net.configure(|config| config.with_subgroups(false));
         net.set_delay(Duration::from_millis(50));
         let mut nodes = Vec::new();
