@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::{
     destination::{CHECKING, View, choose_destination, compare_views, find_size},
     lookups::Found,
-    new_versions::explain_unshared_change,
+    new_versions::explain_change,
     progress::watch_download,
     request::{DownloadRequest, TIMEOUT},
 };
@@ -213,7 +213,7 @@ impl Downloads {
         let Found { publishers: found, has_changed, is_unanswered } = self.find(root, allow_weak).await?;
         let found: Vec<_> = found.into_iter().filter_map(|(hit, metadata)| Some((hit, metadata?))).collect();
         if found.is_empty() && has_changed {
-            return Err(explain_unshared_change());
+            return Err(explain_change());
         }
         let network = self.node.config().network.as_str();
         match found.first() {

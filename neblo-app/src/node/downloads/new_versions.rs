@@ -23,7 +23,6 @@ use crate::{
 
 /// Pause before leaders are asked for a new version again.
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
-const CHANGED: &str = "it has changed since this link was made";
 
 impl Downloads {
     /// Finds the keys of the publication that a download comes from.
@@ -72,11 +71,7 @@ impl Downloads {
         download: &DownloadRequest,
         has_changed: bool,
     ) -> Result<(), NodeProblem> {
-        match self.find_new_version(download).await {
-            Some(_) => Err(NodeProblem::new(Code::NotFound, CHANGED).next(advise_new_link())),
-            None if has_changed => Err(explain_unshared_change()),
-            None => Ok(()),
-        }
+        if has_changed || self.find_new_version(download).await.is_some() { Err(explain_change()) } else { Ok(()) }
     }
 
     /// Waits a moment for a new version. A publisher that has just stopped serving a folder may be about to share one.
@@ -155,8 +150,6 @@ pub(super) fn advise_new_link() -> NextStep {
     NextStep::Advice { text: "ask for a link to the new version, or try again later".into() }
 }
 
-/// Explains that a publisher has only said that its source has changed.
-pub(super) fn explain_unshared_change() -> NodeProblem {
-    NodeProblem::new(Code::NotFound, format!("{CHANGED}, and its new version is not shared yet"))
-        .advise("ask its publisher to share it again")
+pub(super) fn explain_change() -> NodeProblem {
+    NodeProblem::new(Code::NotFound, "it has changed since this link was made").next(advise_new_link())
 }
