@@ -92,7 +92,7 @@ fn an_old_link_says_that_its_file_has_changed(net: &Net, founder: &Node, guest: 
     });
     let said = get(guest, &old, &to).expect(4).stderr;
     // Nothing proves that the new version is by the publisher of the link.
-    assert!(said.contains("ask for a new link") && !said.contains(new.trim()), "{said}");
+    assert!(said.contains("next: ask for a") && !said.contains(new.trim()), "{said}");
     assert!(!to.exists());
     get(guest, new.trim(), &to).expect(0);
     assert_eq!(fs::read_to_string(&to).unwrap(), "dear all, bring cake");

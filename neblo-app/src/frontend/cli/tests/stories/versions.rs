@@ -135,7 +135,7 @@ fn a_download_by_a_plain_link_takes_its_own_files_from_the_new_version() {
 
 #[test]
 fn the_link_of_an_unlisted_folder_leads_on_also_after_restarts() {
-    let mut net = start(SLOW_CONFIG);
+    let net = start(SLOW_CONFIG);
     let (album, home, got) = (net.path("album"), net.path("ben"), net.path("ben/album"));
     fs::create_dir(&home).unwrap();
     write(&album, "film.bin", bytes(4_000_000, 2));
