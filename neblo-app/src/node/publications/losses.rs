@@ -27,7 +27,10 @@ use crate::{
 
 /// The roots of renamed files. They are not read again while their stamps stay the same.
 #[derive(Debug, Default)]
-pub(super) struct RenamedFiles(Mutex<BTreeMap<(PathBuf, Option<Patch>), (Stamp, Root)>>);
+pub(super) struct RenamedFiles(Mutex<BTreeMap<PatchedPath, (Stamp, Root)>>);
+
+/// A file, and the patch through which it is read.
+type PatchedPath = (PathBuf, Option<Patch>);
 
 impl RenamedFiles {
     fn find_root(&self, path: &Path, stamp: Stamp, patch: Option<Patch>, outboards: &Outboards) -> Option<Root> {
