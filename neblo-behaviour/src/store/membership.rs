@@ -203,7 +203,7 @@ impl Membership {
     fn plan_scan(&self) -> Option<(OverlayAddr, u128, u128)> {
         let Some(own) = self.own else {
             let count = CLIENT_SCANS.get(self.scans as usize).unwrap_or(&CLIENT_SCANS[1]);
-            return Some((OverlayAddr(0), u128::MAX, *count)).filter(|_| self.others.is_empty());
+            return if self.others.is_empty() { Some((OverlayAddr(0), u128::MAX, *count)) } else { None };
         };
         let last = *self.successors.get(MAX_SUCCESSORS - 1)?;
         if self.successors.iter().any(|successor| self.contains(*successor)) {

@@ -205,12 +205,13 @@ impl SignedRecord {
 
     fn open(signer: &PeerId, envelope: &Envelope) -> Option<Self> {
         let (statement, secret) = (&envelope.statement, envelope.secret.as_deref());
+        let data = read_data(envelope)?;
         Some(Self {
             key: Key::new(Self::key_of(signer, &statement.name), secret),
             name: secret.map_or_else(|| Name::Clear(statement.name.to_vec()), |secret| Name::Secret(*secret)),
             version: statement.version,
             end: Some(statement.end),
-            data: Some(read_data(envelope)?).filter(|_| envelope.body.is_some()),
+            data: if envelope.body.is_some() { Some(data) } else { None },
             bytes: encode(envelope),
         })
     }

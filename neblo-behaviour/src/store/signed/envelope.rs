@@ -80,6 +80,6 @@ impl EndlessRecord {
         let envelope = SignedEnvelope::from_protobuf_encoding(bytes).ok()?;
         let (payload, key) = envelope.payload_and_signing_key(DOMAIN.to_owned(), b"/neblo/store/record/1").ok()?;
         let verified = (key.to_peer_id(), decode(payload)?);
-        Some(verified).filter(|_| envelope.into_protobuf_encoding() == bytes)
+        if envelope.into_protobuf_encoding() == bytes { Some(verified) } else { None }
     }
 }

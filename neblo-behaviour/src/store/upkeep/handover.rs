@@ -151,7 +151,7 @@ impl Upkeep {
         let sending: Vec<_> =
             section.owners.iter().map(|owner| self.send(view, purpose, *owner, section.span)).collect();
         join_all(sending).await.into_iter().collect::<Result<(), _>>()?;
-        let mut rest = Some(section.span).filter(|_| purpose == Purpose::Handover);
+        let mut rest = if purpose == Purpose::Handover { Some(section.span) } else { None };
         while let Some(span) = rest {
             let (coverage, view) = (self.coverage.clone(), view.clone());
             let removing = self.worker.call(move |replica| {

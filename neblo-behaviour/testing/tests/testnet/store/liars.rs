@@ -123,7 +123,8 @@ fn one_lying_owner_neither_hides_nor_forges_nor_turns_back_a_value() {
             net.advance(MINUTE).await;
             expect_values(store, &first).await;
             for put in join_all(second.iter().map(|value| value.put(store, DAY))).await {
-                assert_eq!(put.ok().map(|stored| stored.nodes), Some(3).filter(|_| lie != Lie::Stalling), "{lie:?}");
+                let nodes = if lie == Lie::Stalling { None } else { Some(3) };
+                assert_eq!(put.ok().map(|stored| stored.nodes), nodes, "{lie:?}");
             }
             net.advance(20 * MINUTE).await;
             if lie != Lie::Stalling {
