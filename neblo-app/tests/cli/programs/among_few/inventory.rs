@@ -30,7 +30,7 @@ const BUILT_ON_PROBED: &str = "
     client Node: listen_with
     behaviour Handle: listen_with open_key open_key_early find search ask_copies request try_request try_send
     behaviour ResponseHandle: test wait
-    behaviour Store: get put
+    behaviour Store: get put delete
     behaviour Finder: look_up collect
     behaviour Race: run
     behaviour Connector: new
