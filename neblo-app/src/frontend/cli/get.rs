@@ -96,14 +96,27 @@ pub(super) struct Get {
     allow_weak: bool,
 }
 
+/// Returns the lines of standard input, or of a single argument that has several.
+async fn read_pasted_lines(env: &Env, texts: &[String]) -> Result<Option<Vec<String>>, Problem> {
+    match texts {
+        [dash] if dash == "-" => {
+            let asking = &format!("paste links, one per line, then press {END_OF_INPUT}");
+            Ok(Some(read_input(env.out, asking, usize::MAX).await?))
+        }
+        [text] if text.trim().contains('\n') => {
+            let lines = text.lines().filter(|line| !line.trim().is_empty());
+            Ok(Some(lines.map(str::to_owned).collect()))
+        }
+        _ => Ok(None),
+    }
+}
+
 impl Get {
     pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
         let into = self.take_output()?;
         let mut texts = std::mem::take(&mut self.targets);
         let mut targets = Vec::new();
-        if texts == ["-"] {
-            let asking = &format!("paste links, one per line, then press {END_OF_INPUT}");
-            let lines = read_input(env.out, asking, usize::MAX).await?;
+        if let Some(lines) = read_pasted_lines(env, &texts).await? {
             (texts, targets) = find_links(&lines)?;
             for target in &mut targets {
                 let Some(guess) = guess_wrapped_path(&lines, target) else { continue };
