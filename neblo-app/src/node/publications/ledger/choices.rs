@@ -51,7 +51,7 @@ pub(crate) struct Choices {
     pub(crate) has_previews: bool,
     pub(crate) hidden: bool,
     pub(crate) secrets: bool,
-    /// Earlier releases saved this field. It means nothing.
+    /// Accepts and ignores a field in stored data of earlier releases.
     #[serde(skip_serializing)]
     pub(crate) withheld: IgnoredAny,
     /// Roots of earlier versions. The latest comes first.

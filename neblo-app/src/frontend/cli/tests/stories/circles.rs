@@ -12,7 +12,7 @@ use crate::config::Overrides;
 const SOON: Duration = Duration::from_secs(30);
 const UP: [&str; 2] = ["up", "--background"];
 
-/// What only the members of a circle do.
+/// Helpers for the stories about circles.
 impl Node {
     /// Starts a node with `neblo new`, `neblo join` or `neblo recover`, and returns what that prints.
     fn start_by(dir: &Path, name: &str, command: &[&str]) -> (Self, Vec<Value>) {

@@ -124,7 +124,7 @@ fn a_download_by_a_plain_link_takes_its_own_files_from_the_new_version() {
     assert_eq!(list_names(&got), ["film.bin"]);
     assert_eq!(fs::read(got.join("film.bin")).unwrap(), bytes(4_000_000, 1));
 
-    // That link has not named its publisher, so a later version only adds files.
+    // A plain link does not identify its publisher, so a later version only adds files.
     write(&album, "film.bin", "another cut");
     let link = publish_changed(ann);
     wait_until(SOON, "the version is listed", || Some(()).filter(|()| wait_for_hits(ben, 1)[0]["link"] == link));
