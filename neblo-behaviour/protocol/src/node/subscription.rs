@@ -240,6 +240,9 @@ impl<P: Peer> Node<P> {
 
     fn on_join_failed(&mut self, step: &mut Step<'_, P>) {
         self.subscription.failed_attempts = FailedAttempts::default();
+        if self.awaits_new_gateway(step.now) {
+            return self.enter_ring_elsewhere(step);
+        }
         if let Some(token) = self.subscription.token.filter(|_| !self.subscription.may_create_ring) {
             self.stop_joining(step);
             return Self::answer(step, token, Answer::Failed(Failure::NoBootstrap));
@@ -327,7 +330,13 @@ impl<P: Peer> Node<P> {
             Some(lowest) => self.me.peer < lowest || searched_for >= CREATE_RING_INSTEAD_AFTER,
             None => searched_for >= CREATE_RING_AFTER,
         };
-        self.subscription.may_create_ring && !pass.has_seen_ring && is_my_turn
+        self.subscription.may_create_ring && !pass.has_seen_ring && is_my_turn && !self.awaits_new_gateway(now)
+    }
+
+    /// Returns whether this client has only just lost its gateway. It holds no data, so a ring of its own would look empty to a newcomer.
+    fn awaits_new_gateway(&self, now: Time) -> bool {
+        let is_client = self.ring_client.is_wanted() && self.ring_client.address().is_some();
+        is_client && now.since(self.subscription.search_began) < CREATE_RING_INSTEAD_AFTER
     }
 
     /// Creates a ring. Others can join through this peer, and it keeps trying the known peers.

@@ -137,8 +137,20 @@ fn nodes_that_leave_together_hand_everything_to_the_last_one() {
         join_all(leavers.into_iter().map(async |(node, _)| node.handle().shutdown().await.unwrap())).await;
         assert_eq!(list_addresses(&network.programs[0].backend).len(), values.len());
         network.add(1, Mode::Server).await;
-        // A client that has lost its gateway may have a ring of its own for a moment.
-        wait_for_ring(&net, [0, 2].map(|number| network.nodes[number].handle())).await;
+        expect_values(&network.programs[1].store, &values).await;
+    });
+}
+
+#[test]
+fn a_client_whose_gateway_leaves_creates_no_empty_ring_for_a_newcomer() {
+    run(async |net| {
+        let mut network = Network::start(&net, 10, build_hashed).await;
+        let values = put_values(&network.programs[0].store, 0..40).await;
+        network.add(1, Mode::Client).await;
+        let leavers: Vec<_> = (1..10).map(|_| network.take(1)).collect();
+        join_all(leavers.into_iter().map(async |(node, _)| node.handle().shutdown().await.unwrap())).await;
+        network.add(1, Mode::Server).await;
+        assert_eq!(network.nodes[1].handle().status().await.unwrap().range, None);
         expect_values(&network.programs[1].store, &values).await;
     });
 }
