@@ -5,8 +5,8 @@ use std::time::Duration;
 use libp2p::Swarm;
 use libp2p::core::upgrade::Version;
 use libp2p::swarm::NetworkBehaviour;
-use neblo_behaviour::Config;
 use neblo_behaviour::internal::BehaviourExt;
+use neblo_behaviour::{Config, Failure, Handle};
 
 use super::Host;
 use crate::behaviour::{Behaviour, build_behaviour};
@@ -39,13 +39,23 @@ impl Builder {
     /// # Errors
     ///
     /// As for [`start`](Self::start).
-    pub async fn start_with<B: NetworkBehaviour + Send>(
+    pub async fn start_with<B: NetworkBehaviour + Send>(self, behaviour: B) -> Result<(Host, OwnBehaviour<B>), Error> {
+        self.start_with_fn(|_| Ok(behaviour)).await
+    }
+
+    /// Does the same as [`start_with`](Self::start_with), for a behaviour that needs the node's handle, such as `gossip::Behaviour`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`start`](Self::start). If `create` fails, the error is [`Error::Protocol`].
+    pub async fn start_with_fn<B: NetworkBehaviour + Send>(
         mut self,
-        behaviour: B,
+        create: impl FnOnce(&Handle) -> Result<B, Failure>,
     ) -> Result<(Host, OwnBehaviour<B>), Error> {
         let membership = self.apply_membership()?;
-        let (handle, own) = OwnBehaviour::new(behaviour);
         let Parts { transport, behaviour: host, config } = build_parts(&mut self)?;
+        let behaviour = create(&host.neblo.handle()).map_err(Error::Protocol)?;
+        let (handle, own) = OwnBehaviour::new(behaviour);
         let swarm = Swarm::new(transport, Both { host, own }, self.identity.public().to_peer_id(), config);
         Ok((Host::start(self, membership, Box::new(swarm)).await?, handle))
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::{gossipsub, identity::Keypair};
+use neblo_behaviour::gossip;
 use neblo_host::circle::{CircleStatus, InviteOptions, Network};
 use neblo_host::{Builder, Error, Folder, Host, JoinCode, Joined};
 use neblo_host::{code::Scheme, internal::envelope};
@@ -102,6 +103,32 @@ fn a_chat_goes_on_with_a_member_whose_crash_nobody_has_noticed() {
             // As over QUIC, the friend still holds the connections of the former process.
             net.reset_connections(&members[1], &members[0]);
             members[1].restart().await;
+        }
+    });
+}
+
+#[test]
+fn the_hosts_of_a_circle_gossip_anonymously() {
+    run(async |net| {
+        let topic = || gossipsub::IdentTopic::new("moves");
+        let start = async move |builder: Builder| {
+            let signed = gossipsub::MessageAuthenticity::Signed(builder.identity().clone());
+            let create = |neblo: &_| gossip::Behaviour::new(neblo, signed, gossipsub::Config::default());
+            let (host, chat) = builder.start_with_fn(create).await?;
+            chat.with(|chat| chat.subscribe(&topic())).unwrap();
+            Ok((host, chat))
+        };
+        let mut members = net.start_circle_with(4, start).await;
+        net.advance(MINUTE).await;
+        members[1].own().with(|chat| chat.author()).publish(topic(), "e4").await.unwrap();
+        let peers: Vec<_> = members.iter().map(|member| Some(member.peer_id())).collect();
+        for member in &mut members {
+            loop {
+                if let gossipsub::Event::Message { message, .. } = member.own_mut().next().await.unwrap() {
+                    assert!(!peers.contains(&message.source));
+                    break assert_eq!(message.data, b"e4");
+                }
+            }
         }
     });
 }

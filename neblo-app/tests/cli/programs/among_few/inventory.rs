@@ -57,7 +57,7 @@ const EXCEPTIONS: &str = "
 const MEMBERSHIP: &str = "
     neblo: new up open join stop service invite remove address recover
     app Files: found join join_circle invite remove leave
-    host Builder: start start_with
+    host Builder: start start_with start_with_fn
     host Host: join leave shutdown unsubscribe close close_code remove accept_addresses accept_addresses_of
     behaviour Handle: subscribe rejoin create_ring add_known_peers leave shutdown remove_code add_removal add_closing
     behaviour Handle: directory directory_answer hold_posts
