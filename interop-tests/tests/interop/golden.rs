@@ -128,7 +128,7 @@ fn every_frame_has_its_golden_bytes() {
     for (name, frame) in &frames {
         check(name, frame, Frame::to_bytes, Frame::from_bytes);
     }
-    let others: Vec<_> = samples::onions().into_iter().chain(samples::past()).chain(samples::with_more()).collect();
+    let others: Vec<_> = samples::onions().into_iter().chain(samples::steered()).chain(samples::with_more()).collect();
     for (name, frame) in &others {
         check(name, frame, Frame::to_bytes, Frame::from_bytes);
     }

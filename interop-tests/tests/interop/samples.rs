@@ -319,6 +319,7 @@ pub(crate) fn onions() -> Vec<(&'static str, Frame<PeerId>)> {
         payload: payload(),
         onion: onion(),
         past: None,
+        avoid: None,
     };
     let response = Response { track: 0, payload: payload(), onion: onion() };
     let no_response = NoResponse { track: 0, reason: 6, onion: onion() };
@@ -330,18 +331,23 @@ pub(crate) fn onions() -> Vec<(&'static str, Frame<PeerId>)> {
     ]
 }
 
-/// Frames with the field `past`, for messages sent to the owner of an address or past it.
-pub(crate) fn past() -> Vec<(&'static str, Frame<PeerId>)> {
-    let named = |message| match message {
-        MessagingMessage::Message(it) => {
-            Some(("messaging-message-past", MessagingMessage::Message(Message { past: Some(7), ..it })))
+/// Frames with the fields that steer a message: `past` near its owner, and `avoid` after a flight.
+pub(crate) fn steered() -> Vec<(&'static str, Frame<PeerId>)> {
+    let mut named = Vec::new();
+    for message in messaging() {
+        match message {
+            MessagingMessage::Message(it) => named.extend([
+                ("messaging-message-past", MessagingMessage::Message(Message { past: Some(7), ..it.clone() })),
+                ("messaging-message-avoid", MessagingMessage::Message(Message { avoid: Some(3), ..it })),
+            ]),
+            MessagingMessage::Request(it) => named.extend([
+                ("messaging-request-past", MessagingMessage::Request(Request { past: Some(7), ..it.clone() })),
+                ("messaging-request-avoid", MessagingMessage::Request(Request { avoid: Some(3), ..it })),
+            ]),
+            _ => {}
         }
-        MessagingMessage::Request(it) => {
-            Some(("messaging-request-past", MessagingMessage::Request(Request { past: Some(7), ..it })))
-        }
-        _ => None,
-    };
-    messaging().into_iter().filter_map(named).map(|(name, message)| (name, Frame::Messaging(message))).collect()
+    }
+    named.into_iter().map(|(name, message)| (name, Frame::Messaging(message))).collect()
 }
 
 fn messaging() -> Vec<MessagingMessage> {
@@ -354,6 +360,7 @@ fn messaging() -> Vec<MessagingMessage> {
             hops: 30,
             payload: payload(),
             past: None,
+            avoid: None,
         }),
         MessagingMessage::Request(Request {
             track: u64::MAX,
@@ -366,6 +373,7 @@ fn messaging() -> Vec<MessagingMessage> {
             payload: payload(),
             onion: None,
             past: None,
+            avoid: None,
         }),
         MessagingMessage::Response(Response { track: 8, payload: payload(), onion: None }),
         MessagingMessage::NoResponse(NoResponse { track: 8, reason: 2, onion: None }),

@@ -74,6 +74,8 @@ impl<P: Peer> Member<P> {
 /// The relays of flights that leave together.
 #[derive(Debug)]
 pub struct Routes<P> {
+    /// The member that was drawn as the first relay. It may be the sender.
+    pub first: P,
     /// The relays behind the sender.
     pub relays: Vec<Hop<P>>,
     /// The exits that the last relay reaches, in random order.
@@ -144,7 +146,7 @@ impl<P: Peer> Pool<P> {
         };
         let pair =
             self.draw_pair(rng, people, &owners, |pair| exits.iter().any(|exit| is_exit_for(pair, exit, people)))?;
-        Some(Routes { relays: self.list_relays(&pair), exits: list_exits(&pair) })
+        Some(Routes { first: pair.first.peer, relays: self.list_relays(&pair), exits: list_exits(&pair) })
     }
 
     /// Picks the relays to an exit that everybody can name. They stay the same for one `seed`, as long as they are neighbours.

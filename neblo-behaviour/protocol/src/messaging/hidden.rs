@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use super::return_path::{ReturnKey, ReturnPath, Sent, failure_of};
 use super::{
-    MAX_COPIES, Message, Messaging, MessagingCtx, MessagingEvent, MessagingMessage, Request, Router, Subject, placement,
+    MAX_COPIES, Message, Messaging, MessagingCtx, MessagingEvent, MessagingMessage, Request, Router, Subject,
+    find_quarter, placement,
 };
 use crate::address::OverlayAddr;
 use crate::context::Peer;
@@ -38,6 +39,17 @@ pub struct Departure {
     pub cargo: MessagingMessage,
 }
 
+impl Departure {
+    /// Keeps the first relay from forwarding the message. It would otherwise see both the sender and the content.
+    pub fn avoid_forwarder<P: Peer>(&mut self, first_relay: P) {
+        if let MessagingMessage::Message(Message { avoid, .. }) | MessagingMessage::Request(Request { avoid, .. }) =
+            &mut self.cargo
+        {
+            *avoid = Some(find_quarter(first_relay));
+        }
+    }
+}
+
 /// The own messages that wait for a flight, and the bytes of those in flight.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Departures {
@@ -66,7 +78,7 @@ impl<P: Peer> Messaging<P> {
         let place = placement(to, copy);
         // The exit draws the hops.
         if open.is_one_way() {
-            let message = Message { port, to, copy, hops: 0, payload: open.payload.clone(), past: None };
+            let message = Message { port, to, copy, hops: 0, payload: open.payload.clone(), past: None, avoid: None };
             return Some(Departure { id, place, wait: None, cargo: MessagingMessage::Message(message) });
         }
         // The exact time that is left would tell the exit how long the sender's steps take.

@@ -3,10 +3,18 @@
 use super::Onion;
 use crate::address::OverlayAddr;
 use crate::codec::{Blob, choice, record};
+use crate::context::Peer;
+use crate::hashing::{finish, hasher};
 use crate::interface::MAX_PAYLOAD;
 
 /// A payload of at most 64 KiB.
 pub type Payload = Blob<{ MAX_PAYLOAD }>;
+
+/// Sorts a peer into one of four groups. A message can so avoid one peer as its forwarder, without naming it.
+pub fn find_quarter<P: Peer>(peer: P) -> u8 {
+    let [byte] = finish(hasher!("neblo 1 quarter").update(&peer.to_bytes()));
+    byte % 4
+}
 
 record! {
     /// A one-way message (UD).
@@ -22,6 +30,8 @@ record! {
         /// How many predecessors back the message may still go. The last hop sets it when it expects the target here or before the
         /// receiver. The message then never goes around the ring again.
         6 => past: Option<u8>,
+        /// The [quarter](find_quarter) of all peers that should not forward it. The first relay of its flight is one of them.
+        7 => avoid: Option<u8>,
     }
 }
 
@@ -44,6 +54,8 @@ record! {
         9 => onion: Option<Onion>,
         /// The same as in [`Message`].
         10 => past: Option<u8>,
+        /// The same as in [`Message`].
+        11 => avoid: Option<u8>,
     }
 }
 

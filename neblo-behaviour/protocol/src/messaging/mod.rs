@@ -88,10 +88,13 @@ pub enum Route<P> {
     Nowhere,
 }
 
+/// Finds the next hop to an address. A neighbour's message comes with its previous hop, and a hidden one with the quarter that it avoids.
+type FindRoute<'a, P> = dyn Fn(OverlayAddr, Option<PreviousHop<P>>, Option<u8>) -> Route<P> + 'a;
+
 /// Finds next hops for messaging, and lends it the node's keys.
 pub struct Router<'a, P> {
-    /// Finds the next hop to an address. A neighbour's message comes with its previous hop.
-    pub route: &'a dyn Fn(OverlayAddr, Option<PreviousHop<P>>) -> Route<P>,
+    /// Finds next hops.
+    pub route: &'a FindRoute<'a, P>,
     /// The node's keys.
     pub keys: &'a dyn Keys<P>,
 }
@@ -257,8 +260,8 @@ impl<P: Peer> Messaging<P> {
         let mut sent = Err(Failure::NoRoute);
         for copy in recipients.copies()? {
             let hops = first_hops(ctx);
-            let mut message = Message { port, to, copy, hops, payload: payload.clone(), past: None };
-            match (router.route)(placement(to, copy), None) {
+            let mut message = Message { port, to, copy, hops, payload: payload.clone(), past: None, avoid: None };
+            match (router.route)(placement(to, copy), None, None) {
                 Route::Here => ctx.out.emit(MessagingEvent::MessageArrived { message, from: None }),
                 Route::Next(next, past) => {
                     message.past = past;
@@ -447,13 +450,13 @@ fn route_request<P>(router: &Router<'_, P>, from: Option<P>, request: &Request) 
         return Route::Here;
     }
     let previous = from.map(|peer| PreviousHop { peer, past: request.past });
-    (router.route)(placement(request.to, request.copy), previous)
+    (router.route)(placement(request.to, request.copy), previous, request.avoid)
 }
 
 /// Finds the next hop of a neighbour's message.
 fn route_message<P>(router: &Router<'_, P>, from: Option<P>, message: &Message) -> Route<P> {
     let previous = from.map(|peer| PreviousHop { peer, past: message.past });
-    (router.route)(placement(message.to, message.copy), previous)
+    (router.route)(placement(message.to, message.copy), previous, message.avoid)
 }
 
 /// Returns how long the requester still waits.

@@ -54,7 +54,7 @@ impl<P> OwnRequest<P> {
         let Subject { port, to, copy } = self.subject;
         let wait = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
         let payload = self.payload.clone();
-        Request { track: 0, port, to, copy, hops, wait, last: false, payload, onion: None, past: None }
+        Request { track: 0, port, to, copy, hops, wait, last: false, payload, onion: None, past: None, avoid: None }
     }
 }
 
@@ -180,7 +180,7 @@ impl<P: Peer> Messaging<P> {
         }
         let route = match &open.via {
             Some(via) => Route::Next(via.clone(), None),
-            None => (router.route)(placement(to, copy), None),
+            None => (router.route)(placement(to, copy), None, None),
         };
         let hops = self.draw_request_hops(ctx);
         let mut request = open.to_request(hops, open.deadline.since(ctx.now));

@@ -31,7 +31,7 @@ impl Bench {
         work: impl FnOnce(&mut Messaging<u32>, &mut MessagingCtx<'_, u32>, &Router<'_, u32>) -> T,
     ) -> T {
         let here = self.here;
-        let route = |_, _| if here { Route::Here } else { Route::Next(Contact::bare(NEXT), None) };
+        let route = |_, _, _| if here { Route::Here } else { Route::Next(Contact::bare(NEXT), None) };
         let router = Router { route: &route, keys: &StandInKeys::new(0) };
         let mut ctx = Ctx { now: self.now, unix: 0, rng: &mut self.rng, out: &mut self.out };
         work(&mut self.messaging, &mut ctx, &router)
@@ -41,8 +41,19 @@ impl Bench {
     fn ask(&mut self, from: u32, port: u16, bytes: usize) -> bool {
         let payload = Payload::new(vec![0; bytes]).unwrap();
         let (to, track) = (OverlayAddr(7), 9);
-        let request =
-            Request { track, port, to, copy: 0, hops: 9, wait: 60_000, last: false, payload, onion: None, past: None };
+        let request = Request {
+            track,
+            port,
+            to,
+            copy: 0,
+            hops: 9,
+            wait: 60_000,
+            last: false,
+            payload,
+            onion: None,
+            past: None,
+            avoid: None,
+        };
         self.with(|messaging, ctx, router| messaging.on_message(ctx, router, from, MessagingMessage::Request(request)));
         let last = self.out.sent.last();
         matches!(last, Some((to, MessagingMessage::NoResponse(no))) if *to == from && no.reason == 5)

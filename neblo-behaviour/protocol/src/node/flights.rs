@@ -11,6 +11,7 @@ use crate::context::{Contact, Peer};
 use crate::flight::{Caller, Expectation, FlightEvent, FlightMessage, Hop, Position, Surroundings};
 use crate::interface::{Answer, Event, ExitCall, Failure, Token};
 use crate::messaging::{Departure, MessagingMessage, OutgoingRequest, Payload};
+use crate::ring::MAX_SUCCESSORS;
 use crate::subgroup::stated_addresses;
 
 /// Time for which a message waits for others. The copies of one call then share their relays, and only one member sees them leave.
@@ -139,9 +140,14 @@ impl<P: Peer> Node<P> {
     }
 
     /// Sends messages over the same relays. They take different exits as far as possible, so that no single one can drop them all.
-    fn send_flights(&mut self, step: &mut Step<'_, P>, departures: Vec<Departure>) {
+    fn send_flights(&mut self, step: &mut Step<'_, P>, mut departures: Vec<Departure>) {
         let places: Vec<_> = departures.iter().map(|departure| departure.place).collect();
         let routes = self.flights.draw_routes(step.rng, &self.subgroups.people(), &places);
+        if let Some(routes) = routes.as_ref().filter(|_| self.may_need_forwarders()) {
+            for departure in &mut departures {
+                departure.avoid_forwarder(routes.first);
+            }
+        }
         let mut routes =
             routes.iter().flat_map(|routes| routes.exits.iter().cycle().map(|exit| (&routes.relays, exit)));
         for Departure { id, wait, cargo, .. } in departures {
@@ -154,6 +160,11 @@ impl<P: Peer> Node<P> {
             };
             part!(self, step, keyless | ctx | self.messaging.on_departed(ctx, id, result));
         }
+    }
+
+    /// Returns whether the ring may have members that an exit does not reach in one hop.
+    fn may_need_forwarders(&self) -> bool {
+        self.flights.list_pool().count() > MAX_SUCCESSORS + 1
     }
 
     fn can_hide_flights(&self) -> bool {

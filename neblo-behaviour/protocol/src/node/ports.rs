@@ -9,7 +9,7 @@ use super::{Node, PORT_REGISTRY, PORT_RING, Step, part};
 use crate::address::OverlayAddr;
 use crate::context::{Ctx, Peer};
 use crate::interface::{Answer, Event, FIRST_USER_PORT, Failure, HandlerKind, Passing, PreviousHop, Recipients, Token};
-use crate::messaging::{Message, Messaging, MessagingMessage, OutgoingRequest, Request, Route, Router};
+use crate::messaging::{Message, Messaging, MessagingMessage, OutgoingRequest, Request, Route, Router, find_quarter};
 use crate::ring::{Fingers, Hop, Level, Ring};
 
 /// Time-out for requests to the registry.
@@ -170,10 +170,10 @@ impl<P: Peer> Node<P> {
         step: &mut Step<'_, P>,
         call: impl FnOnce(&mut Messaging<P>, &mut Ctx<'_, P, Messaging<P>>, &Router<'_, P>) -> T,
     ) -> T {
-        let route = |target, previous: Option<PreviousHop<P>>| match self.ring_client.gateway() {
+        let route = |target, previous: Option<PreviousHop<P>>, avoid| match self.ring_client.gateway() {
             // A client forwards nothing for others.
             Some(gateway) if previous.is_none() && !self.ring.is_member() => Route::Next(gateway.clone(), None),
-            _ => route(&self.ring, &self.fingers, target, previous),
+            _ => route(&self.ring, &self.fingers, target, previous, avoid),
         };
         let router = Router { route: &route, keys: &*self.keys };
         part!(self, step, keyless | ctx | call(&mut self.messaging, ctx, &router))
@@ -186,8 +186,10 @@ fn route<P: Peer>(
     fingers: &Fingers<P>,
     target: OverlayAddr,
     previous: Option<PreviousHop<P>>,
+    avoid: Option<u8>,
 ) -> Route<P> {
-    let (hop, past) = ring.route_on(target, fingers, previous);
+    let (hop, past) =
+        ring.route_on(target, fingers, previous, &|peer| avoid.is_some_and(|avoid| avoid == find_quarter(peer)));
     match hop {
         Hop::Here => Route::Here,
         Hop::Next(next) => Route::Next(next, past),

@@ -265,10 +265,11 @@ impl<P: Peer> Fingers<P> {
         }
     }
 
-    /// Returns the farthest finger whose upper bound is within `distance`, with its lower bound.
-    pub fn farthest_within(&self, distance: u128) -> Option<(u128, &Contact<P>)> {
+    /// Returns the farthest finger whose upper bound is within `distance`, with its lower bound. It leaves out the avoided ones.
+    pub fn farthest_within(&self, distance: u128, is_avoided: &dyn Fn(P) -> bool) -> Option<(u128, &Contact<P>)> {
         let within = self.fingers.iter().filter(|finger| finger.upper <= distance);
-        let within = within.filter(|finger| !self.is_backed_off(finger.contact.peer));
+        let within =
+            within.filter(|finger| !self.is_backed_off(finger.contact.peer) && !is_avoided(finger.contact.peer));
         within
             .max_by_key(|finger| (finger.level, finger.delivered))
             .map(|finger| (finger.level.distance(), &finger.contact))

@@ -23,7 +23,7 @@ pub enum Hop<P> {
 impl<P: Peer> Ring<P> {
     /// Returns the next hop for an own message to `target`.
     pub fn route(&self, target: OverlayAddr, fingers: &Fingers<P>) -> Hop<P> {
-        self.route_on(target, fingers, None).0
+        self.route_on(target, fingers, None, &|_| false).0
     }
 
     /// Returns the next hop to `target`. If that hop lies at or beyond the target, also returns how many predecessors back the
@@ -31,14 +31,15 @@ impl<P: Peer> Ring<P> {
     ///
     /// Each hop brings the message closer to the target. The last one sends it past the target, to the owner. If that member no
     /// longer owns the address, the message goes back from predecessor to predecessor. It never goes around the ring again, because
-    /// the same peers would know no better.
+    /// the same peers would know no better. A peer for which `is_avoided` holds gets the message only as its owner, or if no other is left.
     pub fn route_on(
         &self,
         target: OverlayAddr,
         fingers: &Fingers<P>,
         previous: Option<PreviousHop<P>>,
+        is_avoided: &dyn Fn(P) -> bool,
     ) -> (Hop<P>, Option<u8>) {
-        let (hop, past) = self.next_hop(target, fingers, previous);
+        let (hop, past) = self.next_hop(target, fingers, previous, is_avoided);
         let returns = matches!((&hop, previous), (Hop::Next(next), Some(previous)) if next.peer == previous.peer);
         if returns { (Hop::Nowhere, None) } else { (hop, past) }
     }
@@ -50,6 +51,7 @@ impl<P: Peer> Ring<P> {
         target: OverlayAddr,
         fingers: &Fingers<P>,
         previous: Option<PreviousHop<P>>,
+        is_avoided: &dyn Fn(P) -> bool,
     ) -> (Hop<P>, Option<u8>) {
         let Some(me) = self.me.as_ref().filter(|_| self.is_member()) else { return (Hop::Nowhere, None) };
         if self.range().is_some_and(|(range, _)| range.contains(target)) || self.is_pending(target) {
@@ -93,11 +95,11 @@ impl<P: Peer> Ring<P> {
                 return (hop_to(owner), Some(MAX_HOPS_BACK));
             }
             // The owner may be dead. The successors before it know better who owns its range.
-            return (before.iter().rev().find(is_reachable).map_or(Hop::Nowhere, hop_to), None);
+            return (pick_forwarder(before, fingers, is_avoided).map_or(Hop::Nowhere, hop_to), None);
         }
         // The target lies beyond the successor list.
-        let last = self.successors.iter().rev().find(is_reachable);
-        if let Some((reach, finger)) = fingers.farthest_within(distance)
+        let last = pick_forwarder(&self.successors, fingers, is_avoided);
+        if let Some((reach, finger)) = fingers.farthest_within(distance, is_avoided)
             && last.is_none_or(|last| reach > me.address.distance_to(last.address))
         {
             return (Hop::Next(finger.clone()), None);
@@ -114,6 +116,16 @@ impl<P: Peer> Ring<P> {
             && range.after != range.to
             && (range.contains(target) || start.after == target)
     }
+}
+
+/// Returns the last of these successors that is within reach. One that the message does not avoid comes first.
+fn pick_forwarder<'a, P: Peer>(
+    successors: &'a [Principal<P>],
+    fingers: &Fingers<P>,
+    is_avoided: &dyn Fn(P) -> bool,
+) -> Option<&'a Principal<P>> {
+    let mut reachable = successors.iter().rev().filter(|member| !fingers.is_backed_off(member.contact.peer));
+    reachable.clone().find(|member| !is_avoided(member.contact.peer)).or_else(|| reachable.next())
 }
 
 fn hop_to<P: Peer>(member: &Principal<P>) -> Hop<P> {

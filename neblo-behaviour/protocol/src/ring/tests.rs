@@ -258,7 +258,7 @@ fn completed_handovers_do_not_affect_routes() {
     act(&mut ring, RingInput::Received(5, RingMessage::Join(join(5, 60, 1))));
     assert_eq!(ring.predecessor, Some(principal(5, 60)));
     let late = PreviousHop { peer: 3, past: Some(1) };
-    let back = |late| ring.route_on(OverlayAddr(30), &Fingers::new(0.5), Some(late));
+    let back = |late| ring.route_on(OverlayAddr(30), &Fingers::new(0.5), Some(late), &|_| false);
     assert_eq!(back(late), (Hop::Next(Contact::bare(5)), Some(0)));
     // It neither goes back endlessly nor returns to the previous hop.
     for late in [PreviousHop { past: Some(0), ..late }, PreviousHop { peer: 5, ..late }] {
@@ -283,7 +283,7 @@ fn messages_for_the_predecessor_go_back_and_not_around_the_ring() {
     // Other peers' messages do not go on to peer 3. They have been around the ring already.
     for past in [None, Some(8)] {
         let previous = Some(PreviousHop { peer: 2, past });
-        assert_eq!(ring.route_on(OverlayAddr(30), &fingers, previous), (Hop::Nowhere, None));
+        assert_eq!(ring.route_on(OverlayAddr(30), &fingers, previous, &|_| false), (Hop::Nowhere, None));
     }
 }
 

@@ -33,8 +33,9 @@ fn bad(sim: &mut Simulation, at: u64, here: OverlayAddr) -> MessagingMessage {
     let to = OverlayAddr::hash(&[&at.to_le_bytes()]);
     let payload = neblo_protocol::Blob::new(b"flood".to_vec()).unwrap();
     let (track, hops, copy, wait) = (sim.draw(usize::MAX) as u64, 150, 0, 60_000);
-    let message =
-        |port, to| MessagingMessage::Message(Message { port, to, copy, hops, payload: payload.clone(), past: None });
+    let message = |port, to| {
+        MessagingMessage::Message(Message { port, to, copy, hops, payload: payload.clone(), past: None, avoid: None })
+    };
     let request = |port, to| {
         let payload = payload.clone();
         MessagingMessage::Request(Request {
@@ -48,6 +49,7 @@ fn bad(sim: &mut Simulation, at: u64, here: OverlayAddr) -> MessagingMessage {
             payload,
             onion: None,
             past: None,
+            avoid: None,
         })
     };
     match at % 8 {

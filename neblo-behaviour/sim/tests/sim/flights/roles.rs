@@ -50,8 +50,8 @@ struct Ring {
 #[derive(Debug)]
 struct Odds {
     by_role: BTreeMap<Role, f64>,
-    /// The share of calls that the first of two relays can read.
-    first_relay_reads: f64,
+    /// Number of calls that the first of two relays can read.
+    first_relay_reads: usize,
 }
 
 impl Ring {
@@ -137,7 +137,7 @@ impl Ring {
             let readers: BTreeSet<u32> = hops.iter().map(|hop| hop.to).collect();
             observations.extend(readers.into_iter().filter_map(|reader| self.observe(&hops, reader, sender, &owners)));
         }
-        Odds { by_role: guess(&observations), first_relay_reads: first_relay_reads as f64 / CALLS as f64 }
+        Odds { by_role: guess(&observations), first_relay_reads }
     }
 }
 
@@ -160,11 +160,11 @@ fn guess(observations: &[Observation]) -> BTreeMap<Role, f64> {
 }
 
 /// Checks that no role guesses much better than `expected`. The margin covers the chance of the sample.
-fn check(name: &str, odds: &Odds, expected: f64, first_relay_reads: f64) {
+fn check(name: &str, odds: &Odds, expected: f64) {
     println!("{name}: {odds:.3?}");
     assert!(odds.by_role.contains_key(&Role::Exit) && odds.by_role.contains_key(&Role::Owner), "{name}");
     assert!(odds.by_role.values().all(|share| *share <= expected + 0.05), "{name}: {odds:?}");
-    assert!(odds.first_relay_reads <= first_relay_reads, "{name}: {odds:?}");
+    assert_eq!(odds.first_relay_reads, 0, "{name}: {odds:?}");
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn among_4_and_5_nodes_a_reader_guesses_no_better_than_blindly() {
     for count in [4, 5] {
         let mut ring = Ring::start(count, true);
         for copies in [1, 3] {
-            check(&format!("{count} nodes, {copies} copies"), &ring.measure(copies), 1.0 / (count - 1) as f64, 0.0);
+            check(&format!("{count} nodes, {copies} copies"), &ring.measure(copies), 1.0 / (count - 1) as f64);
         }
     }
 }
@@ -180,14 +180,14 @@ fn among_4_and_5_nodes_a_reader_guesses_no_better_than_blindly() {
 #[test]
 fn among_10_20_and_64_nodes_a_reader_guesses_one_sender_in_nine_at_most() {
     for count in [10, 20, 64] {
-        check(&format!("{count} nodes"), &Ring::start(count, true).measure(1), 1.0 / 9.0, 0.03);
+        check(&format!("{count} nodes"), &Ring::start(count, true).measure(1), 1.0 / 9.0);
     }
 }
 
 #[test]
 fn a_ring_without_subgroups_hides_as_well() {
-    check("5 nodes without subgroups", &Ring::start(5, false).measure(1), 0.25, 0.0);
-    check("20 nodes without subgroups", &Ring::start(20, false).measure(1), 1.0 / 9.0, 0.03);
+    check("5 nodes without subgroups", &Ring::start(5, false).measure(1), 0.25);
+    check("20 nodes without subgroups", &Ring::start(20, false).measure(1), 1.0 / 9.0);
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_gateway_guesses_no_better_than_blindly() {
     for servers in [3, 4] {
         let odds = Ring::start(servers, true).add_client().measure(1);
         assert!(odds.by_role.contains_key(&Role::Gateway));
-        check(&format!("{servers} servers and a client"), &odds, 1.0 / servers as f64, 0.0);
+        check(&format!("{servers} servers and a client"), &odds, 1.0 / servers as f64);
     }
 }
 
