@@ -6,6 +6,7 @@
 
 #[cfg(feature = "heif")]
 mod heif;
+mod jpeg;
 mod tone_mapping;
 
 use std::io::Cursor;
@@ -69,9 +70,7 @@ pub fn is_heif(photo: &[u8]) -> bool {
 
 /// Returns the JPEG, or `None` if the photo is damaged or its pixels need more than `max_memory` bytes. This takes a while.
 pub fn render(photo: &[u8], size: Size, max_memory: u64) -> Option<Vec<u8>> {
-    #[cfg(feature = "heif")]
-    let decode = if is_heif(photo) { heif::decode } else { decode };
-    let Decoded { pixels, profile, turns } = decode(photo, max_memory)?;
+    let Decoded { pixels, profile, turns } = decode(photo, size, max_memory)?;
     let mut small = shrink(pixels, size);
     turns.into_iter().for_each(|turn| small.apply_orientation(turn));
     let mut small = lay_on_white(small);
@@ -84,7 +83,14 @@ pub fn render(photo: &[u8], size: Size, max_memory: u64) -> Option<Vec<u8>> {
     Some(jpeg)
 }
 
-fn decode(photo: &[u8], max_memory: u64) -> Option<Decoded> {
+fn decode(photo: &[u8], size: Size, max_memory: u64) -> Option<Decoded> {
+    #[cfg(feature = "heif")]
+    if is_heif(photo) {
+        return heif::decode(photo, max_memory);
+    }
+    if jpeg::is_jpeg(photo) {
+        return jpeg::decode(photo, size, max_memory);
+    }
     let (mut reader, mut limits) =
         (ImageReader::new(Cursor::new(photo)).with_guessed_format().ok()?, Limits::default());
     limits.max_alloc = Some(max_memory);

@@ -8,6 +8,10 @@ const QUARTERS: [[u8; 3]; 4] = [[200, 40, 40], [30, 160, 60], [40, 60, 200], [20
 /// The same numbers in Display P3 are these colours in sRGB.
 const FROM_P3: [[u8; 3]; 4] = [[218, 4, 27], [0, 163, 42], [34, 61, 208], [20, 20, 20]];
 
+fn read(name: &str) -> Vec<u8> {
+    std::fs::read(format!("{}/tests/files/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
 fn draw(photo: &[u8], size: Size) -> RgbImage {
     image::load_from_memory(&render(photo, size, MEMORY).unwrap()).unwrap().into_rgb8()
 }
@@ -15,7 +19,12 @@ fn draw(photo: &[u8], size: Size) -> RgbImage {
 fn check_quarters(name: &str, photo: &[u8], wanted: [[u8; 3]; 4]) {
     let picture = draw(photo, Size::Screen);
     assert_eq!(picture.dimensions(), (192, 128), "{name}");
-    let found = [(48, 32), (144, 32), (48, 96), (144, 96)].map(|place| picture[place].0);
+    check_colours(name, &picture, wanted);
+}
+
+fn check_colours(name: &str, picture: &RgbImage, wanted: [[u8; 3]; 4]) {
+    let (x, y) = (picture.width() / 4, picture.height() / 4);
+    let found = [(x, y), (3 * x, y), (x, 3 * y), (3 * x, 3 * y)].map(|place| picture[place].0);
     let mut pairs = found.as_flattened().iter().zip(wanted.as_flattened());
     assert!(pairs.all(|(found, wanted)| found.abs_diff(*wanted) <= 8), "{name}: {found:?}");
 }
@@ -54,15 +63,43 @@ fn a_colour_profile_is_applied() {
     check_quarters("a JPEG", &photo, FROM_P3);
 }
 
+#[test]
+fn each_kind_of_jpeg_keeps_its_colours_at_a_smaller_scale() {
+    let greys = [88, 110, 70, 20].map(|grey| [grey; 3]);
+    for (name, wanted) in [("progressive.jpg", QUARTERS), ("cmyk.jpg", QUARTERS), ("grey.jpg", greys)] {
+        let photo = read(name);
+        let thumbnail = draw(&photo, Size::Thumbnail);
+        assert_eq!(thumbnail.dimensions(), (360, 240), "{name}");
+        check_colours(name, &thumbnail, wanted);
+        assert_eq!(render(&photo, Size::Thumbnail, 1440 * 960 - 1), None, "{name} needs more memory");
+        // A photo whose end is missing shows what it has, as in a browser.
+        assert!(render(&photo[..photo.len() * 3 / 4], Size::Thumbnail, MEMORY).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn the_preview_in_a_photo_is_never_used() {
+    let mut preview = Vec::new();
+    JpegEncoder::new(&mut preview).encode_image(&RgbImage::from_pixel(1080, 4, [255; 3].into())).unwrap();
+    // An empty first directory, and a second one with the place and the length of the preview.
+    let directories = b"MM\0*\0\0\0\x08\0\0\0\0\0\x0e\0\x02\x02\x01\0\x04\0\0\0\x01\0\0\0\x2c\x02\x02\0\x04\0\0\0\x01";
+    let exif = [&directories[..], &(preview.len() as u32).to_be_bytes(), &[0; 4], &preview].concat();
+    // It is long enough for the smallest scale.
+    let pixels = RgbImage::from_fn(17_280, 64, |x, y| QUARTERS[(x / 8_640 + y / 32 * 2) as usize].into());
+    let mut photo = Vec::new();
+    let mut encoder = JpegEncoder::new(&mut photo);
+    encoder.set_exif_metadata(exif).unwrap();
+    encoder.encode_image(&pixels).unwrap();
+    let thumbnail = draw(&photo, Size::Thumbnail);
+    assert_eq!(thumbnail.dimensions(), (1080, 4));
+    assert!(thumbnail.pixels().all(|pixel| pixel.0.iter().any(|value| *value < 128)), "the preview is white");
+}
+
 #[cfg(feature = "heif")]
 mod heif {
     use neblo_fuzz::{Run, fuzz_tests};
 
     use super::*;
-
-    fn read(name: &str) -> Vec<u8> {
-        std::fs::read(format!("{}/tests/files/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
-    }
 
     #[test]
     fn photos_are_upright_and_in_their_colours() {

@@ -1,6 +1,7 @@
 """Writes the photos of the tests. It needs `pip install pillow pillow-heif`.
 
-Upright, each is 192 by 128 pixels. Its quarters are red and green above, and blue and grey below.
+Upright, each is 192 by 128 pixels, or 1,440 by 960 as JPEG.
+Its quarters are red and green above, and blue and grey below.
 """
 
 import math
@@ -22,6 +23,11 @@ def write(name: str, picture: Image.Image, orientation: int = 1, **options: int)
     exif.get_ifd(0x8769)[0x9003] = "2020:02:03 04:05:06"
     picture.save(HERE / name, exif=exif.tobytes(), quality=70, **options)
 
+
+large = upright.resize((1440, 960), Image.Resampling.NEAREST)
+write("progressive.jpg", large.transpose(Image.Transpose.ROTATE_90), 6, progressive=True)
+write("grey.jpg", large.convert("L"), optimize=True)
+write("cmyk.jpg", large.convert("CMYK"), optimize=True)
 
 hidden = upright.convert("RGBA")
 hidden.paste((20, 20, 20, 0), (96, 64, 192, 128))
