@@ -1,54 +1,44 @@
 //! Passes on a service's interim answers, which have a status from 100 to 199 (RFC 9110, sections 10.1.1 and 15.2).
 //!
-//! hyper's server sends only `100 Continue`, as soon as somebody reads the request's body. So the proxy reads that late, and writes the
-//! other answers itself.
+//! hyper's server sends only `100 Continue`, as soon as somebody reads the request's body. The proxy reads that at once, because a program
+//! may send it without waiting. So it drops hyper's answer, and writes those of the service itself.
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use futures::{StreamExt, stream};
-use http_body_util::{BodyStream, StreamBody};
 use hyper::body::{Buf, Incoming};
 use hyper::header::{EXPECT, HeaderMap};
 use hyper::{Request, StatusCode, Version};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 use super::headers::remove_hop_headers;
 
-/// Time for a service to answer `Expect: 100-continue`. One that ignores the header gets the body after it.
-const CONTINUE_WITHIN: Duration = Duration::from_secs(5);
+/// What hyper's server writes when it is first asked for a body that waits.
+const OWN_CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// Interim answers that wait for the program. Further ones are dropped, because they are only hints.
 const MAX_WAITING: usize = 8;
 
 /// Takes the heads of interim answers to an [`InterimSocket`].
-pub(super) type InterimSender = mpsc::Sender<Bytes>;
+#[derive(Clone)]
+pub(super) struct InterimSender {
+    heads: mpsc::Sender<Bytes>,
+    expects_own_continue: Arc<AtomicBool>,
+}
 
-/// Lets the interim answers to a request reach the program, and holds its body back until the service wants it.
+/// Lets the service's interim answers to a request reach the program, and no others.
 pub(super) fn pass_interim_answers(mut request: Request<Incoming>, sender: InterimSender) -> Request<Body> {
-    if request.version() != Version::HTTP_11 {
-        return request.map(Body::new);
+    if request.version() == Version::HTTP_11 {
+        sender.expects_own_continue.store(request.headers().contains_key(EXPECT), Ordering::Relaxed);
+        hyper::ext::on_informational(&mut request, move |answer| {
+            let _is_dropped = sender.heads.try_send(write_head(answer.status(), answer.headers().clone()));
+        });
     }
-    let may_continue = CancellationToken::new();
-    let release = may_continue.clone();
-    hyper::ext::on_informational(&mut request, move |answer| match answer.status() {
-        StatusCode::CONTINUE => release.cancel(),
-        status => drop(sender.try_send(write_head(status, answer.headers().clone()))),
-    });
-    if !request.headers().get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
-        return request.map(Body::new);
-    }
-    request.map(|body| {
-        let waiting = async move {
-            let _is_ignored = tokio::time::timeout(CONTINUE_WITHIN, may_continue.cancelled()).await;
-            BodyStream::new(body)
-        };
-        Body::new(StreamBody::new(stream::once(waiting).flatten()))
-    })
+    request.map(Body::new)
 }
 
 fn write_head(status: StatusCode, mut headers: HeaderMap) -> Bytes {
@@ -69,12 +59,16 @@ pub(super) struct InterimSocket<S> {
     unwritten: Bytes,
     /// Whether hyper has written all that it has begun.
     is_flushed: bool,
+    /// Whether hyper's next write may be its own `100 Continue`.
+    expects_own_continue: Arc<AtomicBool>,
 }
 
 impl<S: AsyncWrite + Unpin> InterimSocket<S> {
     pub(super) fn new(socket: S) -> (Self, InterimSender) {
-        let (sender, waiting) = mpsc::channel(MAX_WAITING);
-        (Self { socket, waiting, unwritten: Bytes::new(), is_flushed: true }, sender)
+        let (heads, waiting) = mpsc::channel(MAX_WAITING);
+        let expects_own_continue = Arc::<AtomicBool>::default();
+        let sender = InterimSender { heads, expects_own_continue: expects_own_continue.clone() };
+        (Self { socket, waiting, unwritten: Bytes::new(), is_flushed: true, expects_own_continue }, sender)
     }
 
     fn poll_write_interim(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -100,6 +94,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for InterimSocket<S> {
 impl<S: AsyncWrite + Unpin> AsyncWrite for InterimSocket<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if self.is_flushed {
+            if self.expects_own_continue.swap(false, Ordering::Relaxed) && bytes.starts_with(OWN_CONTINUE) {
+                return Poll::Ready(Ok(OWN_CONTINUE.len()));
+            }
             ready!(self.poll_write_interim(cx))?;
         } else {
             // They would land inside another answer.

@@ -90,6 +90,13 @@ pub(super) fn check_interim_answers(proxy: &str, host: &str, server: &TcpListene
     write!(far, "HTTP/1.1 401 Unauthorized\r\nContent-Length : 0\r\n\r\n").unwrap();
     assert!(read_head(&near).starts_with("HTTP/1.1 401"));
 
+    // A service may ignore the header. The body goes on when it comes, and nobody asks for it in the service's name.
+    let (mut near, mut far) = ask();
+    write!(near, "up\r\n\r\n").unwrap();
+    assert_eq!(read_head(&far), "up\r\n\r\n");
+    write!(far, "HTTP/1.0 204 No Content\r\n\r\n").unwrap();
+    assert!(read_head(&near).starts_with("HTTP/1.1 204"));
+
     let (mut near, mut far) = ask();
     write!(far, "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHTTP/1.1 100 Continue\r\n\r\n").unwrap();
     assert_eq!(read_head(&near), "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\n");
