@@ -11,7 +11,7 @@ use futures::future::{Either, select};
 use libp2p_gossipsub::{RawMessage, TopicHash};
 use libp2p_identity::PeerId;
 use neblo_protocol::context::Contact;
-use neblo_protocol::interface::{ExitCall, Failure};
+use neblo_protocol::interface::{ExitCall, Failure, Limit};
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 
@@ -20,8 +20,6 @@ use super::settings::Settings;
 use super::wire::{self, Verdict};
 use crate::swarm::Handle;
 
-/// Most calls that wait at once. Further ones fail as overloaded.
-const MAX_WAITING: usize = 256;
 /// Time for an exit to answer, and for the message to come back after that.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 const RETURN_WITHIN: Duration = Duration::from_secs(3);
@@ -40,7 +38,7 @@ pub(super) struct Common {
     pub(super) settings: Settings,
     /// The topics that this node subscribes to.
     pub(super) topics: Mutex<BTreeSet<TopicHash>>,
-    /// Messages on their way, each with the way to say that it has come back.
+    /// Messages on their way, each with the way to say that it has come back. Each has a turn, so they are few.
     waiting: Mutex<Vec<(blake3::Hash, oneshot::Sender<()>)>>,
 }
 
@@ -61,15 +59,12 @@ impl Common {
         }
     }
 
-    fn expect_return(&self, message: &RawMessage) -> Result<oneshot::Receiver<()>, Failure> {
+    fn expect_return(&self, message: &RawMessage) -> oneshot::Receiver<()> {
         let (returned, returning) = oneshot::channel();
         let mut waiting = self.waiting.lock();
         waiting.retain(|(_, returned)| !returned.is_canceled());
-        if waiting.len() >= MAX_WAITING {
-            return Err(Failure::Overloaded);
-        }
         waiting.push((digest(&message.topic, message.source, &message.data), returned));
-        Ok(returning)
+        returning
     }
 }
 
@@ -158,11 +153,13 @@ impl Author {
     /// - [`NotFound`](Failure::NotFound): no other member was an exit for the topic until the handle's [deadline](Handle::with_deadline).
     /// - [`TooWeak`](Failure::TooWeak), [`OutdatedPeers`](Failure::OutdatedPeers): the same as for [`ask`](Handle::ask).
     /// - [`Invalid`](Failure::Invalid): the message is too long. With gossipsub's default limit, 57,000 bytes fit.
-    /// - [`Overloaded`](Failure::Overloaded): 256 calls wait, or all exits were unavailable.
+    /// - [`LimitReached`](Failure::LimitReached): the call has got no [turn](crate::Limit), or all exits were at their rate.
     pub async fn publish(&self, topic: impl Into<TopicHash>, data: impl Into<Vec<u8>>) -> Result<Published, Failure> {
         let handle = &self.0.handle;
         let message = self.create_message(topic.into(), data.into())?;
-        let returning = self.0.expect_return(&message)?;
+        let queue = &handle.shared.queues.gossip;
+        let _turn = queue.take_turn(message.topic.as_str().as_bytes(), 1, handle.deadline).await?;
+        let returning = self.0.expect_return(&message);
         let mut attempts = Attempts::default();
         let publishing = async {
             match select(returning, pin!(self.keep_sending(&message, &mut attempts))).await {
@@ -171,7 +168,10 @@ impl Author {
             }
         };
         match handle.clock().timeout(handle.deadline(), publishing).await {
-            Ok(result) => result.map(|()| Published { exits: attempts.sent }),
+            Ok(result) => {
+                queue.note_progress();
+                result.map(|()| Published { exits: attempts.sent })
+            }
             Err(_) if attempts.losses > 0 || !attempts.verdicts.is_empty() => Err(Failure::NotPublished),
             Err(_) => match attempts.failure {
                 Some(failure) => Err(failure),
@@ -270,7 +270,7 @@ impl Author {
         match handle.call_exit(call).await.map(|answer| Verdict::decode(&answer)) {
             Ok(Verdict::Unavailable) => {
                 attempts.first_at = first_before;
-                attempts.failure = Some(Failure::Overloaded);
+                attempts.failure = Some(Limit::ExitRate.into());
                 Ok(Some(Verdict::Unavailable))
             }
             Ok(verdict) => {

@@ -14,7 +14,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 
 use super::{Address, Connection, Stream};
-use crate::{Failure, swarm::Handle};
+use crate::{Failure, Limit, swarm::Handle};
 
 /// Most listeners that one connector is connected to. A request to a further one fails.
 const MAX_CONNECTIONS: usize = 256;
@@ -69,7 +69,7 @@ impl Connector {
         }
         dials.retain(|_, dial| is_useful(dial));
         if dials.len() >= MAX_CONNECTIONS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "connections of one `Connector`", max: MAX_CONNECTIONS }.into());
         }
         let (handle, target) = (self.handle.clone(), address.clone());
         let dial = async move { handle.dial(&target).await }.inspect_ok(|connection| {

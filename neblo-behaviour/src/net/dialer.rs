@@ -74,6 +74,7 @@ impl Dialer {
     ///
     /// The same as for [`Handle::dial`].
     pub async fn dial(mut self) -> Result<Connection, Failure> {
+        self.wait_for_turn().await?;
         let handle = self.handle.clone();
         let (clock, began) = (handle.clock(), handle.clock().now());
         let time_left = || handle.deadline.saturating_sub(clock.elapsed(began));
@@ -113,6 +114,18 @@ impl Dialer {
             }
         }
         Err(Failure::StreamRefused(Refusal::Unreachable))
+    }
+
+    /// Keeps the pace that leaders allow. They would refuse a faster dial as if nobody listened.
+    async fn wait_for_turn(&self) -> Result<(), Failure> {
+        let shared = &self.handle.shared;
+        let key = match &self.target {
+            Target::Name(name) => name.as_bytes(),
+            Target::Key { key, .. } => key,
+        };
+        let has_catalogue = shared.catalogue.lock().is_followed;
+        let queue = if has_catalogue { &shared.queues.dials } else { &shared.queues.dials_with_lookup };
+        queue.start_in_turn(key, 1, self.handle.deadline).await.map(drop)
     }
 
     /// Finds the listener, and opens a stream to it. Also returns whether it can resume connections.

@@ -7,12 +7,13 @@ use std::time::Duration;
 use neblo_protocol::interface::Recipients;
 
 use super::backend::Backend;
-use super::budget::Budget;
+use super::budget::RULES;
 use super::error::Error;
 use super::rule::Rule;
 use super::settings::Settings;
 use super::{Store, upkeep};
 use crate::swarm::Handle;
+use crate::swarm::queue::Queue;
 
 const DEFAULT_COPIES: u8 = 3;
 const DEFAULT_QUOTA: u64 = 64 << 20;
@@ -77,7 +78,7 @@ impl Builder {
     pub async fn start(self, neblo: &Handle) -> Result<(Store, impl Future<Output = ()> + Send + use<>), Error> {
         Recipients::First(self.settings.copies).copies()?;
         let (owners, running) = upkeep::start(neblo, self.settings, self.backend.ok_or(Error::NoBackend)?).await?;
-        let budget = Arc::new(Budget::new(neblo.clock().clone()));
-        Ok((Store { owners, budget }, running))
+        let queue = Arc::new(Queue::new(RULES, neblo.clock().clone()));
+        Ok((Store { owners, queue }, running))
     }
 }

@@ -66,7 +66,6 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use libp2p_identity::Keypair;
-use neblo_protocol::interface::Failure;
 
 pub use self::backend::{Backend, Change, Header, MemoryBackend};
 pub use self::builder::Builder;
@@ -79,19 +78,20 @@ pub use self::signed::{SignedRecord, SignedRecords};
 #[cfg(feature = "sqlite")]
 pub use self::sqlite::SqliteBackend;
 
-use self::budget::{Budget, READ_COST};
+use self::budget::{READ_COST, count_places};
 use self::owners::Owners;
 use self::record::Record;
 use self::writing::Write;
+use crate::swarm::queue::Queue;
 
 /// Puts and gets the values of one store. Clones are cheap.
 ///
-/// Its calls hide their sender like those of the handle that it was started with. Start as many at once as you like: they wait their turn
-/// while others succeed. Each then has the handle's [deadline](crate::swarm::Handle::with_deadline).
+/// Its calls hide their sender like those of the handle that it was started with. Up to 100,000 wait their
+/// [turn](crate::Limit) while others succeed. Each then has the handle's [deadline](crate::swarm::Handle::with_deadline).
 #[derive(Clone)]
 pub struct Store {
     owners: Owners,
-    budget: Arc<Budget>,
+    queue: Arc<Queue>,
 }
 
 /// The confirmation of a [`put`](Store::put).
@@ -168,18 +168,19 @@ impl Store {
         self.put(record.key(), deletion.to_bytes(), self.owners.settings.max_lifetime).await
     }
 
-    /// Waits for the budget, and only then creates the call. So a waiting call takes little memory.
+    /// Waits for a turn, and only then creates the call. So a waiting call takes little memory.
     async fn run_in_turn<'a, T>(
         &self,
         cost: usize,
         create_call: impl FnOnce() -> BoxFuture<'a, Result<T, Error>>,
     ) -> Result<T, Error> {
-        let Some(_permit) = self.budget.take(cost, self.owners.handle.deadline()).await else {
-            return Err(self.owners.explain_timeout(Failure::Overloaded).boxed().await);
+        let _turn = match self.queue.take_turn(&[], count_places(cost), self.owners.handle.deadline).await {
+            Ok(turn) => turn,
+            Err(refusal) => return Err(self.owners.explain_timeout(refusal).boxed().await),
         };
         let result = create_call().await;
         if !matches!(result, Err(Error::Alone | Error::Network(_))) {
-            self.budget.note_success();
+            self.queue.note_progress();
         }
         result
     }

@@ -14,6 +14,7 @@
 //! | folder | does |
 //! |---|---|
 //! | `handle` | passes a program's calls to the behaviour, and results back |
+//! | `queue`, `queues` | let many calls wait their turn |
 //! | `callbacks` | passes messages and requests to a program's streams and closures |
 //! | `offers` | keeps publications announced |
 //! | `catalogue` | holds all publications of the network for the program |
@@ -50,6 +51,8 @@ pub(crate) mod open_connections;
 mod outdated_peers;
 pub(crate) mod posts;
 mod proof_of_work;
+pub(crate) mod queue;
+mod queues;
 mod quic;
 mod rate_limit;
 pub(crate) mod shared;

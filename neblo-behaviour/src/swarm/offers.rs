@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use libp2p_identity::PeerId;
 use neblo_protocol::backoff::Backoff;
-use neblo_protocol::interface::{Announcement, Answer, Command, Company, Failure, PublicationId, Token};
+use neblo_protocol::interface::{Announcement, Answer, Command, Company, Failure, Limit, PublicationId, Token};
 
 use crate::swarm::{
     clock::{Clock, Sleep},
@@ -374,7 +374,7 @@ impl Offers {
         self.answers += 1;
         match answer {
             Answer::Failed(failure) if wanted_offer.announcement.is_some() => {
-                let pause = if failure == Failure::Refused { PAUSE_IF_REFUSED } else { PAUSE };
+                let pause = if failure == Limit::LeaderRows.into() { PAUSE_IF_REFUSED } else { PAUSE };
                 let at = self.clock.now() + pause.after(wanted_offer.failures);
                 (wanted_offer.retry_at, wanted_offer.failures) = (Some(at), wanted_offer.failures.saturating_add(1));
                 wanted_offer.set_state(OfferState::Failed(failure));

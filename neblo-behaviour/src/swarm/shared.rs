@@ -24,6 +24,7 @@ use crate::swarm::offers::Offers;
 use crate::swarm::open_connections::OpenConnections;
 use crate::swarm::outdated_peers::OutdatedPeers;
 use crate::swarm::posts::{Drafts, PostIndex, UnsavedPosts};
+use crate::swarm::queues::Queues;
 use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
 use crate::swarm::tasks::Task;
@@ -71,6 +72,7 @@ pub(crate) struct Shared {
     #[cfg(feature = "metrics")]
     pub(crate) node_counters: Mutex<Vec<(&'static str, u64)>>,
     pub(crate) limiter: RateLimiter,
+    pub(crate) queues: Queues,
     pub(crate) catalogue: Mutex<CatalogueCopy>,
     /// False with the paper's paths. The catalogue then stays empty.
     pub(crate) has_catalogue: bool,
@@ -123,6 +125,7 @@ impl Shared {
             #[cfg(feature = "metrics")]
             node_counters: Mutex::default(),
             limiter: RateLimiter::new(config.relay_rate),
+            queues: Queues::new(&config.clock),
             catalogue: Mutex::default(),
             has_catalogue: true,
             posts: Mutex::default(),

@@ -33,9 +33,9 @@ mod cursor;
 mod reader;
 mod receipt;
 
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
-use neblo_protocol::interface::{Failure, Retries, TopicEntry};
+use neblo_protocol::interface::{Failure, Limit, Retries, TopicEntry};
 
 pub use self::cursor::{Cursor, InvalidCursor};
 pub use self::reader::{Posts, TopicEvent};
@@ -105,8 +105,7 @@ impl Topic {
     /// # Errors
     ///
     /// - [`Invalid`](Failure::Invalid): the payload has more than [`MAX_POST`] bytes.
-    /// - [`NoRoom`](Failure::NoRoom): the topic's room for today is used up.
-    /// - [`Overloaded`](Failure::Overloaded): the topic gets too many posts a second, or 64 of this node's are under way.
+    /// - [`LimitReached`](Failure::LimitReached): the topic's room is used up, or the call has got no [turn](crate::Limit).
     /// - [`ClocksDiffer`](Failure::ClocksDiffer): the leader has another date.
     /// - All failures of [`Handle::ready`], at the deadline.
     pub async fn post(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Failure> {
@@ -120,7 +119,7 @@ impl Topic {
     /// # Errors
     ///
     /// - [`NoHolder`](Failure::NoHolder): no member that is online [holds posts](Handle::hold_posts).
-    /// - [`NoRoom`](Failure::NoRoom): the topic's room at the holder is used up, or a disk has failed.
+    /// - [`NotSaved`](Failure::NotSaved): this node's storage has failed.
     /// - [`ServerIsFirstRelay`](Failure::ServerIsFirstRelay): so few are online that the holder would learn whose post it is.
     /// - The others of [`post`](Self::post).
     pub async fn post_later(&self, payload: impl AsRef<[u8]>) -> Result<Receipt, Failure> {
@@ -158,7 +157,13 @@ impl Topic {
         content.update(&[is_for_batch.into(), self.name.len() as u8]).update(self.name.as_bytes()).update(payload);
         let today = to_day(self.handle.read_network_time());
         let mut draft = Draft::take(self.handle.shared.clone(), content.finalize().into(), today);
-        let receipt = self.limit_time(self.keep_posting(&mut draft, payload, is_for_batch)).await?;
+        let began = self.handle.clock().now();
+        let receipt = loop {
+            let attempts = self.keep_posting(&mut draft, payload, is_for_batch);
+            if let Some(receipt) = self.run_in_turn(false, began, attempts).await? {
+                break receipt;
+            }
+        };
         draft.finish(self.handle.clock()).await;
         Ok(receipt)
     }
@@ -192,18 +197,24 @@ impl Topic {
         if is_intact == Some(false) {
             return Err(Failure::Invalid("the token is mistyped, or is for another circle"));
         }
-        let attempts = async {
-            let mut retries = Retries::default();
-            loop {
-                let time = self.choose_time(is_for_batch);
-                match self.handle.send_entry(entry.clone(), is_for_batch.then_some(time)).await {
-                    Ok(submitted) => return Ok(submitted.batch().unwrap_or(time)),
-                    Err(failure) => retries.record(failure)?,
-                }
-                self.handle.clock().sleep(Retries::PAUSE).await;
+        let began = self.handle.clock().now();
+        loop {
+            if let Some(time) = self.run_in_turn(true, began, self.keep_withdrawing(entry, is_for_batch)).await? {
+                return Ok(time);
             }
-        };
-        self.limit_time(attempts).await
+        }
+    }
+
+    async fn keep_withdrawing(&self, entry: &TopicEntry, is_for_batch: bool) -> Result<u64, Failure> {
+        let mut retries = Retries::default();
+        loop {
+            let time = self.choose_time(is_for_batch);
+            match self.handle.send_entry(entry.clone(), is_for_batch.then_some(time)).await {
+                Ok(submitted) => return Ok(submitted.batch().unwrap_or(time)),
+                Err(failure) => retries.record(failure)?,
+            }
+            self.handle.clock().sleep(Retries::PAUSE).await;
+        }
     }
 
     /// Returns when an entry of this moment appears, in seconds since 1970.
@@ -212,10 +223,45 @@ impl Topic {
         if is_for_batch { self.schedule.find_next(now) } else { now }
     }
 
-    async fn limit_time<T>(&self, attempts: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-        match self.handle.clock().timeout(self.handle.deadline, attempts).await {
-            Ok(result) => result,
-            Err(_) => Err(self.handle.explain_timeout(self.handle.allows_weak()).await),
+    /// Waits for a turn, and then makes the attempts until the deadline.
+    ///
+    /// Returns `None` if the call needs another turn, because other authors have used up the rate.
+    async fn run_in_turn<T>(
+        &self,
+        is_withdrawal: bool,
+        began: Instant,
+        attempts: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<Option<T>, Failure> {
+        let queue = &self.handle.shared.queues.posts;
+        let deadline = self.handle.deadline;
+        // A topic's withdrawals have a rate of their own.
+        let key = [&[u8::from(is_withdrawal)][..], self.name.as_bytes()].concat();
+        let _turn = match queue.take_turn(&key, 1, deadline).await {
+            Ok(turn) => turn,
+            Err(refusal @ Failure::LimitReached(Limit::Waiting { .. })) => return Err(refusal),
+            Err(refusal) => return Err(self.explain_timeout(refusal).await),
+        };
+        let Ok(result) = self.handle.clock().timeout(deadline, attempts).await else {
+            return Err(self.explain_timeout(Failure::TimedOut).await);
+        };
+        match result {
+            Err(refusal @ Failure::LimitReached(Limit::PostRate | Limit::Calls { .. })) => {
+                self.handle.clock().sleep(Retries::PAUSE).await;
+                if queue.find_time_left(began, deadline).is_zero() { Err(refusal) } else { Ok(None) }
+            }
+            Ok(_) | Err(Failure::LimitReached(_)) => {
+                queue.note_progress();
+                result.map(Some)
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Returns what the node lacks, or else `failure`.
+    async fn explain_timeout(&self, failure: Failure) -> Failure {
+        match self.handle.explain_timeout(self.handle.allows_weak()).await {
+            Failure::TimedOut => failure,
+            missing => missing,
         }
     }
 }

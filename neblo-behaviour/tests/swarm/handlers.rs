@@ -247,8 +247,9 @@ fn reserved_ports_and_full_queues_are_errors() {
         for _ in 0..256 {
             handle.try_send(1, PORT, to, vec![]).unwrap();
         }
-        assert_eq!(handle.try_send(1, PORT, to, vec![]), Err(Failure::Overloaded));
-        assert_eq!(handle.try_request(1, PORT, to, vec![], WAIT).map(drop), Err(Failure::Overloaded));
+        let refusal = handle.try_send(1, PORT, to, vec![]).unwrap_err();
+        assert!(refusal.to_string().starts_with("at most 256 calls"), "{refusal}");
+        assert_eq!(handle.try_request(1, PORT, to, vec![], WAIT).map(drop), Err(refusal));
         drop(behaviour);
         assert_eq!(handle.try_send(1, PORT, to, vec![]), Err(Failure::Closed));
     });

@@ -23,7 +23,7 @@ use visibility::Visibility;
 use withdrawals::Withdrawals;
 
 use super::context::{Part, Peer, Time};
-use super::interface::{Answer, Failure, PublicationId, Purpose, Token};
+use super::interface::{Answer, Failure, Limit, PublicationId, Purpose, Token};
 use super::leader_rpc::LeaderReply;
 use super::path::PathUserCtx;
 use crate::address::OverlayAddr;
@@ -268,7 +268,7 @@ impl<P: Peer> Client<P> {
 
     fn on_declined(&mut self, ctx: &mut ClientCtx<'_, P>, request: u64) {
         if let Some(lookup) = self.lookups.remove(&request) {
-            ctx.emit(ClientEvent::Answer(lookup.token, Answer::Failed(Failure::Refused)));
+            ctx.emit(ClientEvent::Answer(lookup.token, Answer::Failed(Limit::SearchRate.into())));
         }
         self.on_publish_request_declined(ctx, request);
     }

@@ -20,7 +20,7 @@ use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::codec::{Blob, List};
 use crate::context::{Peer, Time, below, random_bytes};
 use crate::hashing::{finish, hasher};
-use crate::interface::{Announcement, Answer, Failure, PublicationId, Purpose, Token, day_at, publication_id};
+use crate::interface::{Announcement, Answer, Failure, Limit, PublicationId, Purpose, Token, day_at, publication_id};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
 
 /// Most publications of one peer.
@@ -103,7 +103,7 @@ impl<P: Peer> Client<P> {
                 return Ok(());
             }
             if publication.tokens.len() >= MAX_WAITING_COMMANDS {
-                return Err(Failure::Overloaded);
+                return Err(Limit::Calls { what: "announcements of one publication", max: MAX_WAITING_COMMANDS }.into());
             }
             self.publications.change(id, |publication| {
                 publication.tokens.push(token);
@@ -113,7 +113,7 @@ impl<P: Peer> Client<P> {
             return Ok(());
         }
         if self.publications.len() + self.paused.len() >= MAX_OWN_PUBLICATIONS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Held { what: "publications", max: MAX_OWN_PUBLICATIONS }.into());
         }
         let registration = match ctx.paths.people().is_circle() {
             // After a restart, the publication takes the row that has waited for it.
@@ -426,7 +426,7 @@ impl<P: Peer> Client<P> {
                 self.withdraw(ctx, id);
             }
             for token in failed {
-                ctx.emit(ClientEvent::Answer(token, Answer::Failed(Failure::Refused)));
+                ctx.emit(ClientEvent::Answer(token, Answer::Failed(Limit::LeaderRows.into())));
             }
         }
         self.announce_due(ctx);

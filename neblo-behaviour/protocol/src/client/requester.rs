@@ -17,7 +17,7 @@ use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::codec::Blob;
 use crate::context::{Peer, Time, random_bytes};
-use crate::interface::{Answer, Failure, Hit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
+use crate::interface::{Answer, Failure, Hit, Limit, MAX_PUBLICATION, Purpose, Refusal, Search, Token, day_at};
 use crate::leader_rpc::{Hits, LONGEST_WINDOW, LeaderRequest, Lookup, Resolve, Resolved, SealedResolve};
 
 /// Most open lookups, and most requested streams.
@@ -163,7 +163,7 @@ impl<P: Peer> Client<P> {
     ) -> Result<(), Failure> {
         let may_send = anonymity_set.check(allow_weak)?;
         if self.lookups.len() >= MAX_OPEN_REQUESTS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "searches", max: MAX_OPEN_REQUESTS }.into());
         }
         let query =
             Blob::<{ MAX_PUBLICATION }>::new(search.query).ok_or(Failure::Invalid("the query is longer than 8 KiB"))?;
@@ -283,7 +283,7 @@ impl<P: Peer> Client<P> {
     ) -> Result<(), Failure> {
         let may_send = anonymity_set.check(allow_weak)?;
         if self.streams.values().filter(|it| it.needs_leader()).count() >= MAX_OPEN_REQUESTS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "dials", max: MAX_OPEN_REQUESTS }.into());
         }
         let request = ctx.rng.next_u64();
         let (ticket, nonce) = (random_bytes(ctx.rng), Some(random_bytes(ctx.rng)));

@@ -14,7 +14,7 @@ use crate::address::OverlayAddr;
 use crate::circle::Party;
 use crate::codec::{Blob, List, to_bytes};
 use crate::context::{Contact, Peer, Time, random_bytes};
-use crate::interface::Hit;
+use crate::interface::{Hit, LOOKUPS_PER_PATH};
 use crate::leader_rpc::{Declined, Hits, LONGEST_WINDOW, LeaderReply, Lookup, MAX_SEALED_PLAIN, PathEnd};
 use crate::rate::{Bucket, Limit, Rates};
 
@@ -45,10 +45,7 @@ const MAX_SILENT: usize = 8;
 /// Most lookups to send to a newly found leader. Tuned by hand: it accepts 100 at once.
 const MAX_SENT_LATE: usize = 64;
 
-/// Lookups over one path, and through one last relay.
-///
-/// Tuned by hand: a person searches now and then. A program that looks for a publisher searches a few times a second.
-const LOOKUPS_PER_PATH: Limit = Limit { per_second: 5, burst: 50 };
+/// Lookups through one last relay. Ten paths can use their whole rate.
 const LOOKUPS_PER_RELAY: Limit = Limit { per_second: 50, burst: 200 };
 /// Lookups that this leader sends to others. They accept 20 a second, and the rest is kept for [`FAIR_LOOKUPS`].
 const LOOKUPS_TO_OTHERS: Limit = Limit { per_second: 16, burst: 70 };

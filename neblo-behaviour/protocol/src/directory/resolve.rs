@@ -14,6 +14,7 @@ use super::{
 use crate::address::OverlayAddr;
 use crate::circle::Party;
 use crate::context::{Contact, Peer, Time, random_bytes};
+use crate::interface::STREAMS_PER_ROW;
 use crate::leader_rpc::{
     Incoming, LeaderReply, PathEnd, Resolve, Resolved, SealedResolve, SealedTarget, open_target, publisher_ticket,
 };
@@ -37,8 +38,6 @@ const MAX_ATTEMPTS: u8 = 4;
 /// Anybody can be a leader, and each answer names a last relay. Tuned by hand: the same as for lookups, because one comes before each
 /// download.
 const STREAMS_PER_PEER: Limit = Limit { per_second: 20, burst: 100 };
-/// Streams of one asker to one publication. So it cannot use its whole rate against one publisher.
-const STREAMS_PER_ROW: Limit = Limit { per_second: 10, burst: 64 };
 
 /// A stream in preparation.
 #[derive(Debug)]

@@ -1,7 +1,9 @@
 //! Answers to commands.
 
 use std::io::ErrorKind;
+use std::time::Duration;
 
+use super::limit::{Limit, SHORT_PAUSE};
 use super::{Details, Hit, Obstacle, Ownership, PublicationId, Refusal, Status};
 use crate::address::OverlayAddr;
 use crate::circle::CircleStatus;
@@ -25,9 +27,12 @@ pub enum Failure {
     /// A peer on the way died before the answer came back.
     #[error("a peer on the way died before the answer came back")]
     NextHopDied,
-    /// A peer on the way is overloaded.
-    #[error("a peer on the way is overloaded")]
+    /// A peer on the way has more requests or bytes than it takes.
+    #[error("a peer on the way is overloaded: try again in a second")]
     Overloaded,
+    /// The call has reached a limit of NEBLO. [`retry_after`](Self::retry_after) says when to try again.
+    #[error("{}: {}", .0, .0.advise())]
+    LimitReached(Limit),
     /// No answer came in time.
     #[error("no answer came in time")]
     TimedOut,
@@ -96,9 +101,9 @@ pub enum Failure {
     /// No member that is here holds posts for this node's schedule of batches.
     #[error("no member that is online holds posts for the next batch")]
     NoHolder,
-    /// Today's posts, or those of the next batch, have used up their room.
-    #[error("there is no room for further posts: try again tomorrow, or after the next batch")]
-    NoRoom,
+    /// This node's storage has refused a post for later.
+    #[error("this node cannot save the post: check its disk")]
+    NotSaved,
     /// The leader or holder has another date, or expects another batch.
     #[error("the member that takes the post has another time: check the clocks")]
     ClocksDiffer,
@@ -163,6 +168,15 @@ impl Failure {
         self.classify().1
     }
 
+    /// Returns how long to wait before the next try, if a limit has refused the call.
+    pub fn retry_after(&self) -> Option<Duration> {
+        match self {
+            Self::LimitReached(limit) => limit.retry_after(),
+            Self::Overloaded | Self::StreamRefused(Refusal::Full) => Some(SHORT_PAUSE),
+            _ => None,
+        }
+    }
+
     /// Returns its kind as an I/O error, and whether it is retryable.
     fn classify(&self) -> (ErrorKind, bool) {
         match self {
@@ -173,7 +187,8 @@ impl Failure {
             Self::Overloaded | Self::NotYet => (ErrorKind::ResourceBusy, true),
             Self::DataLeftBehind(_) => (ErrorKind::ConnectionAborted, false),
             Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),
-            Self::NoRoom => (ErrorKind::QuotaExceeded, true),
+            Self::LimitReached(limit) => (ErrorKind::QuotaExceeded, limit.retry_after().is_some()),
+            Self::NotSaved => (ErrorKind::StorageFull, false),
             Self::NextHopDied
             | Self::NoHolder
             | Self::Unconfirmed
@@ -200,6 +215,12 @@ impl Failure {
             Self::AlreadySubscribed | Self::AlreadyPublished => (ErrorKind::AlreadyExists, false),
             Self::Left | Self::Closed | Self::NotPolled => (ErrorKind::NetworkDown, false),
         }
+    }
+}
+
+impl From<Limit> for Failure {
+    fn from(limit: Limit) -> Self {
+        Self::LimitReached(limit)
     }
 }
 

@@ -8,6 +8,7 @@ mod copies;
 mod details;
 mod event;
 mod handlers;
+mod limit;
 mod peers;
 mod publication;
 mod retries;
@@ -25,6 +26,13 @@ pub use details::Details;
 pub use event::{Event, Purpose, Status};
 pub use handlers::{
     FIRST_USER_PORT, HandlerKind, Migration, Ownership, Passage, Passing, RangeWork, Recipients, Regeneration, Role,
+};
+pub(crate) use limit::ENTRIES;
+pub use limit::Limit;
+#[doc(hidden)]
+pub use limit::{
+    ENTRIES_PER_TOPIC, LOOKUPS_PER_PATH, MAX_CALLS_PER_TOPIC, MAX_PROGRAM_REQUESTS, MAX_TOPIC_CALLS, STREAMS_PER_ROW,
+    describe_wait,
 };
 pub use peers::{Need, Obstacle};
 pub use publication::{Announcement, Hit, PublicationId, in_turn, key_query, publication_id};

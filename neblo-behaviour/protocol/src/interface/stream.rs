@@ -56,7 +56,7 @@ pub enum Refusal {
     #[error("no such path or ticket")]
     Unknown,
     /// A relay is at its limit of streams, or the service at its limit of callers.
-    #[error("the service or a relay is at its limit")]
+    #[error("the service or a relay is at its limit, by default 200 callers or 2,048 streams: try again in a second")]
     Full,
     /// The relay cannot reach the next peer.
     #[error("the next relay could not be reached")]

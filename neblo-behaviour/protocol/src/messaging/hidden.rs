@@ -12,10 +12,11 @@ use super::{
 };
 use crate::address::OverlayAddr;
 use crate::context::Peer;
-use crate::interface::{FIRST_USER_PORT, Failure};
+use crate::interface::{FIRST_USER_PORT, Failure, Limit};
 
 /// Most payload bytes of own requests in flight. It is half of what a neighbour's lane holds.
 const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
+pub(super) const TOO_MANY_BYTES: Limit = Limit::Calls { what: "MiB of requests", max: MAX_BYTES_IN_FLIGHT >> 20 };
 
 /// How an own message hides its sender.
 #[derive(Clone, Copy, Debug)]

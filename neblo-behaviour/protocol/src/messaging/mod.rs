@@ -15,7 +15,7 @@
 //!
 //! | data | limit | when it is full |
 //! |---|---|---|
-//! | copies of own requests | 1,024, with 64 reserved for NEBLO itself | the request fails as overloaded |
+//! | copies of own requests | 1,024, with 64 reserved for NEBLO itself | the request fails, and names this limit |
 //! | tracks | 65,536, and 4,096 for a neighbour | the oldest ones end as overloaded |
 //! | pending answers | 1,024 | the neighbour with the most loses one, as overloaded |
 //! | messages waiting for a forwarder | 1,024, 64 for a port, and 16 MiB | the neighbour with the most loses one |

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::hidden::{Departures, Hiding};
+use super::hidden::{Departures, Hiding, TOO_MANY_BYTES};
 use super::onion::Onions;
 use super::return_path::{ReturnPath, Sent};
 use super::timer_wheel::TimerWheel;
@@ -15,12 +15,10 @@ use crate::address::OverlayAddr;
 use crate::backoff::Backoff;
 use crate::config::ReturnWay;
 use crate::context::{Contact, Peer, Time, below};
-use crate::interface::{FIRST_USER_PORT, Failure, Recipients, placement};
+use crate::interface::{FIRST_USER_PORT, Failure, Limit, MAX_PROGRAM_REQUESTS, Recipients, placement};
 
-/// Most own requests at once. Each copy counts.
-const MAX_OPEN_REQUESTS: usize = 1_024;
-/// How many of them only NEBLO itself may use.
-const RESERVED_FOR_NEBLO: usize = 64;
+/// Most own requests at once. Each copy counts. The last ones are only for NEBLO itself.
+const MAX_OPEN_REQUESTS: usize = MAX_PROGRAM_REQUESTS + 64;
 /// Wait before another attempt. Tuned by hand: after a death, the next owner usually takes over at once.
 const RETRY: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(64) };
 /// Failures after which the wait doubles each time. Tuned by hand: an unreachable owner may stay so for minutes.
@@ -108,10 +106,9 @@ impl<P: Peer> Messaging<P> {
     ) -> Result<(), Failure> {
         let payload = check(request.payload)?;
         let copies = request.recipients.copies()?;
-        let most =
-            if request.port < FIRST_USER_PORT { MAX_OPEN_REQUESTS } else { MAX_OPEN_REQUESTS - RESERVED_FOR_NEBLO };
+        let most = if request.port < FIRST_USER_PORT { MAX_OPEN_REQUESTS } else { MAX_PROGRAM_REQUESTS };
         if self.own_requests.len() + copies.len() > most {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "messages and requests", max: most }.into());
         }
         let deadline = ctx.now + request.wait.min(LONGEST_WAIT);
         let mut ids = Vec::new();
@@ -292,7 +289,7 @@ impl<P: Peer> Messaging<P> {
         for id in self.own_requests.timer_wheel.expire(bucket) {
             let Some(open) = self.own_requests.rows.get(&id) else { continue };
             let failure = match open.sent {
-                Sent::Waiting if !self.has_departures() => Failure::Overloaded,
+                Sent::Waiting if !self.has_departures() => TOO_MANY_BYTES.into(),
                 Sent::Waiting => Failure::NoPath,
                 _ => open.last_failure.clone(),
             };

@@ -10,7 +10,7 @@ use super::ring_port::{LOCATE_WITHIN, Locate, RingRequest};
 use super::{Node, ReplyTo, Step, Timer, arm, part};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::context::{Contact, Peer, Time, random_bytes};
-use crate::interface::{Answer, Event, Failure, Token};
+use crate::interface::{Answer, Event, Failure, Limit, Token};
 use crate::ring::Principal;
 
 /// Time-out for locating an owner through one of several known peers. The node can ask others next.
@@ -276,7 +276,8 @@ impl<P: Peer> Node<P> {
         let is_ringless = result == Err(Failure::NoReceiver);
         // A full swarm needs some seconds to make room.
         let is_full = self.obstacles.is_refused(via);
-        let has_ring = is_full || matches!(result, Err(Failure::NoRoute | Failure::Overloaded));
+        let has_ring =
+            is_full || matches!(result, Err(Failure::NoRoute | Failure::Overloaded | Failure::LimitReached(_)));
         if let Some(owner) = result.ok().and_then(|sealed| self.open_sealed::<Contact<P>>(secret, &sealed)) {
             self.subscription.failed_attempts = FailedAttempts::default();
             self.subscription.query = OwnerQuery::default();
@@ -393,7 +394,11 @@ impl<P: Peer> Node<P> {
             return Self::answer(step, token, Answer::Ok);
         }
         if self.subscription.leaving.len() >= MAX_LEAVING {
-            return Self::answer(step, token, Answer::Failed(Failure::Overloaded));
+            return Self::answer(
+                step,
+                token,
+                Answer::Failed(Limit::Calls { what: "calls of `leave`", max: MAX_LEAVING }.into()),
+            );
         }
         self.subscription.leaving.push(token);
         if self.subscription.leaving.len() > 1 {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Node, Step, part};
 use crate::client::RowState;
 use crate::context::Peer;
-use crate::interface::{Answer, Failure, PublicationId, Token};
+use crate::interface::{Answer, Failure, Limit, PublicationId, Token};
 
 /// Most commands that wait.
 const MAX_AWAITED: usize = 4_096;
@@ -33,7 +33,11 @@ impl<P: Peer> Node<P> {
         match self.find_withdrawal_answer(publication) {
             Some(answer) => Self::answer(step, token, answer),
             None if self.awaited_withdrawals.len() >= MAX_AWAITED => {
-                Self::answer(step, token, Answer::Failed(Failure::Overloaded));
+                Self::answer(
+                    step,
+                    token,
+                    Answer::Failed(Limit::Calls { what: "withdrawals", max: MAX_AWAITED }.into()),
+                );
             }
             None => _ = self.awaited_withdrawals.insert(token, publication),
         }

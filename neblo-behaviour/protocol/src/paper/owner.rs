@@ -12,7 +12,7 @@ use crate::address::OverlayAddr;
 use crate::codec::Blob;
 use crate::context::{Peer, random_bytes};
 use crate::interface::{
-    Announcement, Answer, Failure, Hit, MAX_PUBLICATION, PublicationId, Search, Token, day_at, publication_id,
+    Announcement, Answer, Failure, Hit, Limit, MAX_PUBLICATION, PublicationId, Search, Token, day_at, publication_id,
 };
 
 /// How long the owner waits for a download to begin.
@@ -141,12 +141,12 @@ impl<P: Peer> Paper<P> {
             } else if known.tokens.len() < MAX_WAITING_COMMANDS {
                 known.tokens.push(token);
             } else {
-                return Err(Failure::Overloaded);
+                return Err(Limit::Calls { what: "announcements of one publication", max: MAX_WAITING_COMMANDS }.into());
             }
             return Ok(());
         }
         if self.own.contents.len() >= MAX_CONTENTS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Held { what: "publications", max: MAX_CONTENTS }.into());
         }
         self.own.add(OwnContent {
             id,
@@ -342,7 +342,7 @@ impl<P: Peer> Paper<P> {
         self.check_anonymity_set(allow_weak)?;
         let Search { query, limit, window } = search;
         if self.lookups.len() >= MAX_OPEN_REQUESTS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "searches", max: MAX_OPEN_REQUESTS }.into());
         }
         let query =
             Blob::<{ MAX_PUBLICATION }>::new(query).ok_or(Failure::Invalid("the query is longer than 8 KiB"))?;
@@ -406,7 +406,7 @@ impl<P: Peer> Paper<P> {
             return Err(Failure::Invalid("this hit was not found by a lookup under the paper's policy"));
         };
         if self.downloads.len() >= MAX_OPEN_REQUESTS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "dials", max: MAX_OPEN_REQUESTS }.into());
         }
         let (content, ttl) = (hit.id().0, self.config.ttl);
         let requester = self.own_connection(ctx);

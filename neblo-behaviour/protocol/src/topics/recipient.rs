@@ -13,16 +13,13 @@ use super::{TopicCtx, TopicEvent, TopicTimer, Topics};
 use crate::circle::Party;
 use crate::codec::{Blob, List};
 use crate::context::{Peer, Time, shuffle};
-use crate::interface::{Entry, MIDNIGHT_TOLERANCE, day_at};
+use crate::interface::{ENTRIES, ENTRIES_PER_TOPIC, Entry, MIDNIGHT_TOLERANCE, day_at};
 use crate::leader_rpc::{Delivery, HANDOVER_SIZE, PathEnd};
 use crate::rate::{Bucket, Limit, Rates};
 use crate::seal::{open_padded, seal_padded};
 
 /// Handovers that a node opens or passes on for one last relay, or for its leader. Each costs a key exchange. Further ones get no receipt.
 const HANDOVERS_PER_NEIGHBOUR: Limit = Limit { per_second: 100, burst: 400 };
-/// Posts that a leader or holder takes for one topic, from all authors together. The topic's withdrawals have as many again.
-const ENTRIES_PER_TOPIC: Limit = Limit { per_second: 20, burst: 200 };
-const ENTRIES: Limit = Limit { per_second: 100, burst: 1_000 };
 /// Days by which a post may be older than today. One that its author tries again keeps its day, and so its id.
 const MAX_RETRY_DAYS: u32 = 8;
 /// Members whom a leader asks at once for their copy of a new entry, and the interval at which it asks others.

@@ -21,7 +21,7 @@ impl Behaviour {
     /// # Errors
     ///
     /// - [`Invalid`](Failure::Invalid): an address names no peer, or the node cannot work in this swarm.
-    /// - [`Overloaded`](Failure::Overloaded): too many calls wait for the next poll.
+    /// - [`LimitReached`](Failure::LimitReached): 256 calls wait for the next poll.
     pub fn subscribe(&mut self, known_peers: Vec<Multiaddr>) -> Result<(), Failure> {
         self.join(known_peers, |token, known| Command::Subscribe { token, known })
     }

@@ -6,7 +6,7 @@ use futures::channel::mpsc;
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use libp2p_swarm::ToSwarm;
-use neblo_protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Ownership, Purpose, Token};
+use neblo_protocol::interface::{Answer, Command, Event as NodeEvent, Failure, Limit, Ownership, Purpose, Token};
 use neblo_protocol::node::Input;
 
 use super::{Behaviour, Mode};
@@ -15,13 +15,13 @@ use crate::swarm::counters::count;
 use crate::swarm::event::{Event, LookupEvent};
 use crate::swarm::handle::{DirectoryEvent, ExitEvent, Pending, Request};
 
-/// Unanswered commands. Further ones fail with `Overloaded`.
+/// Unanswered commands. Further ones fail.
 const MAX_PENDING: usize = 4096;
 
 /// Whether the caller has stopped waiting.
 fn is_cancelled(pending: &Pending) -> bool {
     match pending {
-        Pending::Once(reply) => reply.is_canceled(),
+        Pending::Once(reply) | Pending::Response { reply, .. } => reply.is_canceled(),
         Pending::Connect(connect) => connect.reply.is_canceled(),
         Pending::Lookup(events) => events.is_closed(),
         Pending::Subscription => false,
@@ -41,7 +41,7 @@ impl Behaviour {
     /// Answers a command with a failure.
     fn fail(&mut self, pending: Pending, failure: Failure) {
         match pending {
-            Pending::Once(reply) => drop(reply.send(Err(failure))),
+            Pending::Once(reply) | Pending::Response { reply, .. } => drop(reply.send(Err(failure))),
             Pending::Connect(connect) => drop(connect.reply.send(Err(failure))),
             Pending::Lookup(events) => send_last(&events, LookupEvent::Failed(failure)),
             Pending::Subscription => self.events.push_back(ToSwarm::GenerateEvent(Event::SubscribeFailed(failure))),
@@ -77,7 +77,7 @@ impl Behaviour {
             // The caller stopped waiting before we read the command.
             Request::Run { pending, .. } if is_cancelled(&pending) => {}
             Request::Run { pending, .. } if self.pending.len() >= MAX_PENDING => {
-                self.fail(pending, Failure::Overloaded)
+                self.fail(pending, Limit::Calls { what: "calls", max: MAX_PENDING }.into())
             }
             Request::Run { token, command, pending } => {
                 if let Some(fault) = self.guest.setup.find_fault().filter(|_| is_join(&command)) {
@@ -216,7 +216,7 @@ impl Behaviour {
                 self.complete_details(&mut details);
                 drop(reply.send(Ok(Answer::Details(details))));
             }
-            (Some(Pending::Once(reply)), answer) => drop(reply.send(Ok(answer))),
+            (Some(Pending::Once(reply) | Pending::Response { reply, .. }), answer) => drop(reply.send(Ok(answer))),
             (Some(Pending::Lookup(events)), Answer::LookupEnded { answered, asked }) => {
                 send_last(&events, LookupEvent::Ended { answered, asked });
             }

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Command, Event, Failure, HandlerKind, Ownership, Passing, placement};
+use neblo_protocol::interface::{Command, Event, Failure, HandlerKind, Limit, Ownership, Passing, placement};
 use neblo_protocol::ring::Ring;
 
 use crate::swarm::counters::count;
@@ -44,8 +44,10 @@ pub(crate) use self::range_tasks::{LeftoverChecks, Position, RangeTask, RangeTas
 use self::threads::{Closure, Worker};
 pub(crate) use self::unanswered::{Unanswered, UnansweredRequest};
 
-/// Ports with a thread. Closures on further ports are refused as overloaded.
+/// Ports with a thread. Closures on further ports are refused.
 const MAX_WORKERS: usize = 256;
+const NO_THREAD: Limit =
+    Limit::Held { what: "threads for handlers, or fewer if the system refuses one", max: MAX_WORKERS };
 
 /// The place of one handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,7 +118,7 @@ impl Callbacks {
         }
         let route = match reader {
             Reader::Closure(closure) => {
-                let worker = self.start_worker(slot.port).ok_or(Failure::Overloaded)?;
+                let worker = self.start_worker(slot.port).ok_or(NO_THREAD)?;
                 worker.add(slot, closure);
                 Route { queue: worker.queue.clone(), stream: None }
             }

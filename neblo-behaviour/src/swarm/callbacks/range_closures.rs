@@ -48,7 +48,7 @@ impl ClosureAdapter {
                 }
             }
         };
-        start_thread("neblo-ranges".to_owned(), work).ok_or(Failure::Overloaded)?;
+        start_thread("neblo-ranges".to_owned(), work).ok_or(super::NO_THREAD)?;
         Ok(adapter)
     }
 

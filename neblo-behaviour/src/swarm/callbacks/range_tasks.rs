@@ -5,13 +5,13 @@ use std::sync::Arc;
 use futures::channel::oneshot;
 use libp2p_identity::PeerId;
 use neblo_protocol::address::AddrRange;
-use neblo_protocol::interface::{Failure, RangeWork};
+use neblo_protocol::interface::{Failure, Limit, RangeWork};
 use neblo_protocol::node::Node;
 use tokio::sync::mpsc;
 
 use super::jobs::PendingRange;
 
-/// Most async range handlers. Further ones are refused as overloaded.
+/// Most async range handlers. Further ones are refused.
 const MAX_TASKS: usize = 256;
 /// Jobs that wait for one handler.
 pub(super) const MAX_JOBS: usize = 256;
@@ -87,7 +87,7 @@ impl RangeTasks {
     pub(crate) fn add(&mut self, task: RangeTask) -> Result<(), Failure> {
         self.0.retain(|other| other.kind == TaskKind::Async || other.kind != task.kind);
         if self.0.len() >= MAX_TASKS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Held { what: "range handlers", max: MAX_TASKS }.into());
         }
         self.0.push(task);
         Ok(())

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use futures::SinkExt;
 use futures::channel::{mpsc, oneshot};
 use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Answer, Command, Failure, Token};
+use neblo_protocol::interface::{Answer, Command, Failure, Limit, Token};
 use tokio::sync::watch;
 
 use super::{Facts, Handle};
 use crate::swarm::callbacks::{LeftoverChecks, RangeTask, Reader, Slot};
 use crate::swarm::clock::Clock;
 use crate::swarm::event::LookupEvent;
+use crate::swarm::queue::Turn;
 use crate::swarm::shared::{Permit, Shared};
 use crate::swarm::stream::ConnectCall;
 
@@ -44,6 +45,11 @@ pub(crate) enum Request {
 /// Where the answer to a command goes.
 pub(crate) enum Pending {
     Once(oneshot::Sender<Result<Answer, Failure>>),
+    /// A request keeps its turn until the node has the response, whenever the program reads that.
+    Response {
+        reply: oneshot::Sender<Result<Answer, Failure>>,
+        _turn: Option<Turn>,
+    },
     Lookup(mpsc::Sender<LookupEvent>),
     Connect(ConnectCall),
     /// The event loop has asked to join, and gets an event.
@@ -93,7 +99,10 @@ impl Handle {
 
     /// Sends a request to the behaviour, or fails if too many wait.
     pub(in crate::swarm) fn try_submit(&self, request: Request) -> Result<(), Failure> {
-        let permit = self.shared.permit(MAX_COMMANDS).ok_or(Failure::Overloaded)?;
+        let permit = self
+            .shared
+            .permit(MAX_COMMANDS)
+            .ok_or(Limit::Waiting { what: "calls that never block", max: MAX_COMMANDS })?;
         // A cloned sender has a slot of its own, so this fails only if the queue is closed.
         self.commands.clone().try_send(Request::Permitted(Box::new(request), permit)).map_err(|_| Failure::Closed)
     }

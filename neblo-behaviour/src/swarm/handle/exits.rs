@@ -38,7 +38,7 @@ impl Handle {
 
     /// Answers a call. If the node is overloaded, the caller tries another exit.
     pub(crate) fn answer_exit_call(&self, flight: u64, payload: Vec<u8>) {
-        let _overloaded = self.try_submit(Request::Notify(Command::AnswerExitCall { flight, payload }));
+        let _is_refused = self.try_submit(Request::Notify(Command::AnswerExitCall { flight, payload }));
     }
 
     /// Makes one attempt to call the service of an exit.

@@ -53,7 +53,7 @@ impl Handle {
     /// # Errors
     ///
     /// - [`Invalid`](Failure::Invalid): the port is below 1,024, or has such a handler already.
-    /// - [`Overloaded`](Failure::Overloaded): there is no thread left.
+    /// - [`LimitReached`](Failure::LimitReached): there is no thread left.
     pub async fn set_message_receiver(&self, port: u16, mut receiver: impl MessageReceiver) -> Result<(), Failure> {
         self.set_closure(Slot { port, kind: HandlerKind::MessageReceiver }, move |handle, job| {
             if let Job::Message(delivery) = job {
@@ -157,7 +157,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// [`Overloaded`](Failure::Overloaded) if the node has 256 such handlers.
+    /// [`LimitReached`](Failure::LimitReached) if the node has 256 such handlers.
     pub async fn handle_ranges<F, E>(&self, handler: F) -> Result<impl Future<Output = ()> + use<F, E>, Failure>
     where
         F: AsyncFn(RangeChange) -> Result<(), E>,
@@ -184,7 +184,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// [`Overloaded`](Failure::Overloaded) if there is no thread for it.
+    /// [`LimitReached`](Failure::LimitReached) if there is no thread for it.
     pub async fn set_migration_handler(&self, mut handler: impl MigrationHandler) -> Result<(), Failure> {
         self.set_range_closure(TaskKind::MigrationClosure, move |handle, change| {
             if let RangeChange::Migration(migration) = change {

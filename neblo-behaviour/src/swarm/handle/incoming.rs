@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use futures::channel::mpsc;
 use futures::{Stream, StreamExt};
-use neblo_protocol::interface::{Failure, PublicationId, Refusal};
+use neblo_protocol::interface::{Failure, Limit, PublicationId, Refusal};
 use parking_lot::Mutex;
 
 use crate::swarm::stream::session::{self, Ticket};
@@ -148,7 +148,7 @@ impl IncomingQueues {
             return Err(Failure::Invalid("this node serves that already"));
         }
         if listeners.by_publication.len() >= MAX_LISTENERS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Held { what: "listeners", max: MAX_LISTENERS }.into());
         }
         listeners.by_publication.insert(publication, queue);
         Ok(Incoming { streams, _guard: Some(ListenerGuard { queues: self.clone(), publication }) })

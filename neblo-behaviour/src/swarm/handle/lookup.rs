@@ -110,6 +110,7 @@ impl Handle {
                 let _ = sender.try_send(last);
                 return Ok(());
             }
+            this.shared.queues.lookups.start_in_turn(&[], 1, this.deadline).await?;
             count(&this.shared.counters.lookups);
             this.submit(Request::Run { token, command, pending: Pending::Lookup(sender) }).await
         };

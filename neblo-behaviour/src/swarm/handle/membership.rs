@@ -138,7 +138,7 @@ impl Handle {
     ///
     /// - [`DataLeftBehind`](Failure::DataLeftBehind): a range handler or a [store](crate::store) could not send all its data. The node
     ///   has left all the same.
-    /// - [`Overloaded`](Failure::Overloaded): too many calls of this method wait.
+    /// - [`LimitReached`](Failure::LimitReached): 16 calls of this method wait.
     /// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
     pub async fn leave(&self) -> Result<(), Failure> {
         let _no_new_connections = self.shared.connections.close_all(CloseOrder::Leave);

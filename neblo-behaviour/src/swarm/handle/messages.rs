@@ -10,6 +10,7 @@ use neblo_protocol::interface::{Command, Failure, HandlerKind, Recipients, Token
 use super::receivers::Jobs;
 use super::{Handle, Messages, Pending, Request, Requests, ResponseHandle};
 use crate::swarm::callbacks::{JobQueue, Reader, Slot};
+use crate::swarm::queue::Turn;
 
 /// # Advanced: messages to overlay addresses
 ///
@@ -61,6 +62,7 @@ impl Handle {
         payload: Vec<u8>,
     ) -> Result<(), Failure> {
         let recipients = recipients.into();
+        let _turn = self.wait_for_turn(recipients).await?;
         self.run_long(|token| self.create_message(token, recipients, port, to, payload)).await.map(drop)
     }
 
@@ -68,7 +70,8 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled). The response handle reports all other failures.
+    /// Only [`Closed`](Failure::Closed), [`NotPolled`](Failure::NotPolled), and [`LimitReached`](Failure::LimitReached) if it gets no
+    /// [turn](crate::Limit). The response handle reports all other failures.
     pub async fn request(
         &self,
         recipients: impl Into<Recipients>,
@@ -77,9 +80,17 @@ impl Handle {
         payload: Vec<u8>,
         timeout: Duration,
     ) -> Result<ResponseHandle, Failure> {
-        let (request, response) = self.create_request(recipients.into(), port, to, payload, timeout);
+        let recipients = recipients.into();
+        let turn = self.wait_for_turn(recipients).await?;
+        let (request, response) = self.create_request(recipients, port, to, payload, timeout, Some(turn));
         self.submit(request).await?;
         Ok(response)
+    }
+
+    async fn wait_for_turn(&self, recipients: Recipients) -> Result<Turn, Failure> {
+        // The node refuses wrong recipients.
+        let copies = recipients.copies().map_or(1, |copies| copies.len() as u32);
+        self.shared.queues.requests.start_in_turn(&[], copies, self.deadline).await
     }
 
     /// Sends a message like [`send`](Self::send), but never waits. It suits handlers. Among too few people, the node keeps the message
@@ -87,7 +98,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// [`Overloaded`](Failure::Overloaded) if 256 such calls wait for the node.
+    /// [`LimitReached`](Failure::LimitReached) if 256 such calls wait for the node.
     pub fn try_send(
         &self,
         recipients: impl Into<Recipients>,
@@ -103,7 +114,7 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// [`Overloaded`](Failure::Overloaded) if 256 such calls wait for the node.
+    /// [`LimitReached`](Failure::LimitReached) if 256 such calls wait for the node.
     pub fn try_request(
         &self,
         recipients: impl Into<Recipients>,
@@ -112,7 +123,7 @@ impl Handle {
         payload: Vec<u8>,
         timeout: Duration,
     ) -> Result<ResponseHandle, Failure> {
-        let (request, response) = self.create_request(recipients.into(), port, to, payload, timeout);
+        let (request, response) = self.create_request(recipients.into(), port, to, payload, timeout, None);
         self.try_submit(request)?;
         Ok(response)
     }
@@ -146,6 +157,7 @@ impl Handle {
         to: OverlayAddr,
         payload: Vec<u8>,
         timeout: Duration,
+        turn: Option<Turn>,
     ) -> (Request, ResponseHandle) {
         let guard = self.create_guard();
         let token = guard.token;
@@ -157,7 +169,7 @@ impl Handle {
         };
         let mut response = ResponseHandle::new(answer, guard, timeout.saturating_add(self.polled_within));
         response.unanswered = self.unanswered.as_ref().map(|all| all.add((recipients, port, to)));
-        (Request::Run { token, command, pending: Pending::Once(reply) }, response)
+        (Request::Run { token, command, pending: Pending::Response { reply, _turn: turn } }, response)
     }
 
     /// Returns a stream of the messages that arrive at a port.

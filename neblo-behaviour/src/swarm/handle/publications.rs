@@ -238,7 +238,7 @@ impl Handle {
     /// # Errors
     ///
     /// - [`Invalid`](Failure::Invalid): somebody already listens to this publication.
-    /// - [`Overloaded`](Failure::Overloaded): 1,024 publications have listeners.
+    /// - [`LimitReached`](Failure::LimitReached): 1,024 publications have listeners.
     pub fn incoming_to(&self, announcement: &Announcement) -> Result<Incoming, Failure> {
         self.incoming.listen_to(announcement.id())
     }

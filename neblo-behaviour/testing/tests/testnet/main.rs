@@ -7,6 +7,7 @@ mod flights;
 mod guests;
 mod healing;
 mod hosts;
+mod limits;
 mod links;
 mod listeners;
 mod nodes;

@@ -222,14 +222,19 @@ fn a_flood_gets_a_quick_refusal_and_pushes_nothing_out() {
         open_board(&members[1]).post("early").await.unwrap();
         let batch = open_board(&members[1]).post_later("held").await.unwrap().appears_at();
         let (junk, mut refusals) = (members[2].handle().topic("junk").unwrap(), Vec::new());
-        while !refusals.contains(&Failure::NoRoom) {
+        while refusals.is_empty() {
             let began = net.elapsed();
             let sent = futures::future::join_all((0..50).map(|_| junk.post([7; MAX_POST]))).await;
             refusals.extend(sent.into_iter().filter_map(Result::err));
-            assert!(net.elapsed() - began < SECOND);
-            net.advance(SECOND).await;
+            // At the topic's rate, 50 posts take 2.5 s.
+            assert!(net.elapsed() - began < 3 * SECOND);
         }
-        assert_eq!(refusals[0], Failure::Overloaded);
+        let now = net.clock().unix_seconds() as i64;
+        for refusal in refusals {
+            assert!(refusal.to_string().contains("4 MiB a day"), "{refusal}");
+            let until_midnight = (DAY - now % DAY) as u64;
+            assert!(refusal.retry_after().unwrap().as_secs().abs_diff(until_midnight) < 5);
+        }
         // The same node still has room for another topic.
         open_board(&members[2]).post("beside").await.unwrap();
         assert!(net.clock().system_time() < batch);

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::outbox::Record;
-use super::{Call, MAX_CALLS, compute_tag};
+use super::{Call, compute_tag};
 use crate::codec::Blob;
 use crate::context::Peer;
-use crate::interface::{Entry, Failure};
+use crate::interface::{Entry, Failure, Limit, MAX_TOPIC_CALLS};
 use crate::leader_rpc::{Delivery, HANDOVER_SIZE};
 use crate::seal::{open_padded, seal_padded};
 use crate::topics::message::{Handover, Id, Receipt, Refusal};
@@ -14,8 +14,8 @@ use crate::topics::{TopicCtx, TopicEvent, TopicTimer, Topics};
 
 /// Time limit for a path, the recipient's disk and the receipt.
 pub(in crate::topics) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most handovers that wait for a receipt, with those of cancelled calls. Further ones fail as `Overloaded`.
-const MAX_ATTEMPTS: usize = 3 * MAX_CALLS;
+/// Most handovers that wait for a receipt, with those of cancelled calls.
+const MAX_ATTEMPTS: usize = 3 * MAX_TOPIC_CALLS;
 
 /// A sealed handover for a one-shot path.
 #[derive(Debug)]
@@ -57,10 +57,10 @@ pub(super) struct Attempt<P> {
     secret: [u8; 32],
 }
 
-fn explain_refusal(refusal: u8) -> Failure {
+fn explain_refusal(refusal: u8, room: Limit) -> Failure {
     let failures = [
-        (Refusal::NoRoom, Failure::NoRoom),
-        (Refusal::TooFast, Failure::Overloaded),
+        (Refusal::NoRoom, room.into()),
+        (Refusal::TooFast, Limit::PostRate.into()),
         (Refusal::WrongTime, Failure::ClocksDiffer),
         (Refusal::NotHolding, Failure::NoHolder),
     ];
@@ -106,7 +106,7 @@ impl<P: Peer> Topics<P> {
 
     fn start_attempt(&mut self, ctx: &mut TopicCtx<'_, P>, to: P, sent: Option<Sent<P>>) -> Result<(), Failure> {
         if self.author.attempts.len() >= MAX_ATTEMPTS {
-            return Err(Failure::Overloaded);
+            return Err(Limit::Calls { what: "posts, with cancelled ones,", max: MAX_ATTEMPTS }.into());
         }
         let key = self.members.get(&to).ok_or(Failure::NoPath)?.sealing;
         let ((secret, reply), request) = (ctx.keys.generate(ctx.rng), sent.as_ref().map(|sent| &sent.request));
@@ -155,7 +155,9 @@ impl<P: Peer> Topics<P> {
     /// Updates the outbox, also if the call has ended. Returns the refusal.
     fn record_receipt(&mut self, ctx: &mut TopicCtx<'_, P>, sent: &Sent<P>, receipt: &Receipt) -> Option<Failure> {
         let Request { recipient, id, ref entry, batch, is_recall } = sent.request;
-        let (refusal, tag) = (receipt.refusal.map(explain_refusal), compute_tag(recipient));
+        let room = self.describe_room(ctx.unix, batch);
+        let refusal = receipt.refusal.map(|refusal| explain_refusal(refusal, room));
+        let tag = compute_tag(recipient);
         self.author.throttle.record_receipt(ctx.now, entry, batch, refusal.clone());
         let Some(batch) = batch else { return refusal };
         // A refused repeat also waits for the next batch. Each further one would show the holder again who is online.

@@ -31,12 +31,9 @@ use super::message::Id;
 use super::{TopicCtx, TopicEvent, TopicTimer, Topics};
 use crate::context::{Peer, Time};
 use crate::hashing::{finish, hasher};
-use crate::interface::{Answer, Custody, Entry, Failure, HolderTag, Submitted, Token};
-
-/// Most posts of one topic that are under way, and most withdrawals. Further ones fail as `Overloaded`.
-const MAX_CALLS_PER_TOPIC: usize = 64;
-/// The same for all topics together.
-const MAX_CALLS: usize = 256;
+use crate::interface::{
+    Answer, Custody, Entry, Failure, HolderTag, Limit, MAX_CALLS_PER_TOPIC, MAX_TOPIC_CALLS, Submitted, Token,
+};
 
 /// The command that waits for a call.
 #[derive(Clone, Copy, Debug)]
@@ -110,8 +107,11 @@ impl<P: Peer> Topics<P> {
         let entries = self.author.calls.values().filter(|call| call.caller.is_some()).map(|call| &call.entry);
         let alike = entries.filter(|other| other.is_withdrawal() == entry.is_withdrawal());
         let in_topic = alike.clone().filter(|other| other.topic() == entry.topic());
-        if alike.count() >= MAX_CALLS || in_topic.count() >= MAX_CALLS_PER_TOPIC {
-            return Err(Failure::Overloaded);
+        if in_topic.count() >= MAX_CALLS_PER_TOPIC {
+            return Err(Limit::Calls { what: "posts of one topic", max: MAX_CALLS_PER_TOPIC }.into());
+        }
+        if alike.count() >= MAX_TOPIC_CALLS {
+            return Err(Limit::Calls { what: "posts", max: MAX_TOPIC_CALLS }.into());
         }
         self.author.throttle.check(ctx.now, &entry, batch)?;
         let max_wait = caller.max_wait.min(self.find_max_wait());
@@ -172,7 +172,7 @@ impl<P: Peer> Topics<P> {
             (None, _) => Ok(step),
             (_, Step::Send(_) | Step::Wait) if call.entry.is_withdrawal() => Ok(step),
             (Some(SaveState::Pending(_)), _) => Ok(Step::Wait),
-            (Some(SaveState::Failed), _) if call.taken.is_empty() => Err(Failure::NoRoom),
+            (Some(SaveState::Failed), _) if call.taken.is_empty() => Err(Failure::NotSaved),
             (Some(SaveState::Failed), _) => Err(Failure::TimedOut),
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Author;
 use crate::codec::List;
 use crate::context::Peer;
-use crate::interface::{Entry, HolderTag, MAX_HOLDERS, POST_LIFETIME_DAYS, PostRecord, day_at};
+use crate::interface::{Entry, HolderTag, Limit, MAX_HOLDERS, POST_LIFETIME_DAYS, PostRecord, day_at};
 use crate::topics::markers::MAX_DELAY_DAYS;
 use crate::topics::message::{Id, Outgoing, Recall, Saved};
 use crate::topics::room::measure;
@@ -14,6 +14,8 @@ use crate::topics::{TopicCtx, Topics};
 
 /// Bytes at which the outbox refuses posts. Withdrawals have as many again.
 const CAPACITY: usize = 32 << 20;
+pub(super) const OUTBOX_IS_FULL: Limit =
+    Limit::Held { what: "MiB of posts that wait for a batch", max: CAPACITY >> 20 };
 
 #[derive(Clone, Debug)]
 pub(in crate::topics) enum Record {

@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use super::handover::Request;
-use super::outbox::Record;
+use super::outbox::{OUTBOX_IS_FULL, Record};
 use super::{Call, Step, compute_tag};
 use crate::codec::List;
 use crate::context::{Peer, Time};
-use crate::interface::{Entry, Failure};
+use crate::interface::{Entry, Failure, Limit, day_at};
 use crate::topics::message::{Id, Outgoing};
 use crate::topics::room::{DAY_ROOM, HOLDER_ROOM, OWN_RESERVE, measure};
 use crate::topics::{TopicCtx, Topics};
 
 /// Time for which a node repeats a refusal by itself. A program that posts on regardless would fill the relays.
 const REFUSAL_LIFETIME: Duration = Duration::from_millis(500);
+const SECONDS_PER_DAY: u64 = 86_400;
 
 #[derive(Debug)]
 struct Refused {
@@ -45,7 +46,7 @@ impl Throttle {
     pub(super) fn record_receipt(&mut self, at: Time, post: &Entry, batch: Option<u64>, refusal: Option<Failure>) {
         match refusal {
             _ if post.is_withdrawal() => {}
-            Some(failure @ (Failure::NoRoom | Failure::Overloaded)) => {
+            Some(failure @ Failure::LimitReached(_)) => {
                 self.refused.push(Refused { post: post.clone(), batch, failure, at });
             }
             None if batch.is_none() => self.posted = (post.day(), self.count_posted(post.day()) + measure(post)),
@@ -81,12 +82,22 @@ impl<P: Peer> Topics<P> {
                 // The log has less if this node has withdrawn its posts.
                 let used = self.author.throttle.count_posted(entry.day()).min(self.log.count_bytes(entry.day()));
                 if used > DAY_ROOM.shared + OWN_RESERVE && !entry.is_withdrawal() && !self.log.covers(&id, false) {
-                    return Err(Failure::NoRoom);
+                    return Err(self.describe_room(ctx.unix, None).into());
                 }
                 self.find_leader()?
             }
         };
         Ok(Step::Send(Request { recipient, id, entry, batch, is_recall: false }))
+    }
+
+    /// Returns the limit that an entry without room has reached, with the time until there is new room.
+    pub(super) fn describe_room(&self, unix: u64, batch: Option<u64>) -> Limit {
+        if batch.is_some() {
+            let next_batch = self.schedule.find_next(unix);
+            return Limit::PostsPerBatch { retry_after: Duration::from_secs(next_batch.saturating_sub(unix)) };
+        }
+        let midnight = (u64::from(day_at(unix)) + 1) * SECONDS_PER_DAY;
+        Limit::PostsPerDay { retry_after: Duration::from_secs(midnight.saturating_sub(unix)) }
     }
 
     /// Chooses a holder, and writes it into the outbox. Returns `None` if the entry needs none.
@@ -102,7 +113,7 @@ impl<P: Peer> Topics<P> {
             _ if self.log.is_settled(&id, entry, oldest_day) => return Ok(None),
             Some(record) if record.entry().is_withdrawal() && !entry.is_withdrawal() => return Ok(None),
             Some(Record::Outgoing(outgoing)) if outgoing.entry == *entry => outgoing.clone(),
-            _ if !self.author.outbox.fits(entry) => return Err(Failure::NoRoom),
+            _ if !self.author.outbox.fits(entry) => return Err(OUTBOX_IS_FULL.into()),
             _ => {
                 let (entry, holders, allow_weak) = (entry.clone(), List::default(), call.allow_weak);
                 Outgoing { entry, batch, holders, taken_by: None, allow_weak }
@@ -126,7 +137,7 @@ impl<P: Peer> Topics<P> {
         if !entry.is_withdrawal()
             && self.author.outbox.count_bytes(compute_tag(holder)) > HOLDER_ROOM.shared + OWN_RESERVE
         {
-            return Err(Failure::NoRoom);
+            return Err(self.describe_room(ctx.unix, Some(batch)).into());
         }
         outgoing.holders =
             List::new([&outgoing.holders[..], &[compute_tag(holder)]].concat()).ok_or(Failure::NoHolder)?;

@@ -8,7 +8,7 @@
 //! A token without a checksum may be mistyped, or be from another circle. So it succeeds only if somebody knows its post, or if that has expired.
 
 use super::handover::Request;
-use super::outbox::Record;
+use super::outbox::{OUTBOX_IS_FULL, Record};
 use super::{Call, Step, compute_tag};
 use crate::codec::List;
 use crate::context::Peer;
@@ -58,7 +58,7 @@ impl<P: Peer> Topics<P> {
             _ if self.has_appeared(call) => return self.plan_posting(ctx, call, call.entry.clone(), call.batch),
             None if self.find_caught_up_since().is_none() => return Ok(Step::Wait),
             None if call.names_no_holder() => return Err(Failure::UnknownPost),
-            None if !self.author.outbox.fits(&call.entry) => return Err(Failure::NoRoom),
+            None if !self.author.outbox.fits(&call.entry) => return Err(OUTBOX_IS_FULL.into()),
             _ => self.start_recall(ctx, call),
         };
         if let Some(recipient) = self.list_untold(&recall).into_iter().find(|holder| !call.avoided.contains(holder)) {

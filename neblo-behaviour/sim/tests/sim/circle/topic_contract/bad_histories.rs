@@ -56,7 +56,7 @@ fn create_history(broken: Option<Rule>) -> History {
         }
         Some(NoPostComesTwice) => sightings.push(create_sighting(DUE + DAY, false)),
         Some(AFloodSilencesNoQuietTopic) => {
-            note.calls = vec![create_call(DAY, Err(Failure::NoRoom))];
+            note.calls = vec![create_call(DAY, Err(neblo_protocol::interface::Limit::PostRate.into()))];
             history.accidents.push(DAY);
         }
         Some(MembersWhoMeetHaveTheSamePosts) => history.meetings.push(create_meeting(DUE + DAY, [true, false])),

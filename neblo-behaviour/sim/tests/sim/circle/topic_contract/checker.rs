@@ -125,7 +125,7 @@ impl Case<'_> {
             tally.check_unless(is_excused, Rule::WithdrawingSucceedsInCalmTimes, call.result.is_ok(), (call, self));
         }
         for call in self.note.calls.iter().chain(&self.note.withdrawals) {
-            let is_refused = matches!(call.result, Err(Failure::NoRoom | Failure::Overloaded));
+            let is_refused = matches!(call.result, Err(Failure::LimitReached(_)));
             let is_flooded =
                 self.history.floods.iter().any(|flood| (*flood..flood + FLOOD_LASTS).contains(&call.began));
             if is_refused || is_flooded && call.result.is_ok() {
