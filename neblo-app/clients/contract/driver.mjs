@@ -1,6 +1,7 @@
 // Makes the calls that the cases and the benchmark send it. The README has the commands.
 
 import assert from 'node:assert/strict';
+import { setMaxListeners } from 'node:events';
 import { createInterface } from 'node:readline';
 import { findNode } from 'neblo';
 
@@ -62,6 +63,10 @@ const verbs = {
   reset: () => void stream.destroy(),
   drop: () => stream.destroySoon(),
   post: async ({ name, text, signal }) => (await node.topic(name).post(text, { signal })).withdrawalToken,
+  async post_many({ name, size, signal }) {
+    setMaxListeners(size + 1, signal);
+    await Promise.all(Array.from({ length: size }, (_, number) => node.topic(name).post(`${number}`, { signal })));
+  },
   withdraw: ({ name, text, signal }) => node.topic(name).withdraw(text, { signal }),
   list_posts: async ({ name, signal }) => (await node.topic(name).listPosts({ signal })).map(post => `${post.payload}`),
   read_topic: ({ name }) => void (posts = node.topic(name).read()),

@@ -50,6 +50,8 @@ class Driver:
                 self.writer.close()
             case "post":
                 return (await node.topic(name).post(text)).withdrawal_token
+            case "post_many":
+                await asyncio.gather(*(node.topic(name).post(str(number)) for number in range(size)))
             case "withdraw":
                 await node.topic(name).withdraw(text)
             case "list_posts":

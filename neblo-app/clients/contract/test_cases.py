@@ -96,6 +96,14 @@ def test_a_cancelled_wait_loses_nothing(ends: Ends) -> None:
 
 
 @pytest.mark.parametrize("client", CLIENTS)
+def test_many_posts_wait_their_turn_and_a_long_one_is_invalid(circle: list[Member], start: Start, client: str) -> None:
+    author, topic = start(client, circle[1]), secrets.token_hex(8)
+    author.run("post_many", name=topic, size=250)
+    assert sorted(map(int, author.run("list_posts", name=topic))) == list(range(250))
+    assert author.attempt("post", name=topic, text="x" * 4 * MIB) == "Invalid"
+
+
+@pytest.mark.parametrize("client", CLIENTS)
 def test_revoking_the_last_token_ends_everything_for_good(circle: list[Member], start: Start, client: str) -> None:
     far = start(client, circle[4], NEBLO_TOKEN=circle[4].grant(client, "--listen", client, "--topic", "quiet"))
     near = start("rust", circle[1])

@@ -23,6 +23,7 @@ export const texts = {
   steps: {
     start_node: 'Open NEBLO again',
     wait_until_ready: 'Wait until you are connected, then try again',
+    try_again_in: ({ seconds }) => `Try again in ${count(seconds, 'a second', 'seconds')}`,
     check_connection: 'Try again. Friends shows how you are connected',
     invite: 'Invite a friend, or wait until one is here',
     allow_weak: 'Wait for more friends. While you are fewer than four, you can choose “I trust them”',

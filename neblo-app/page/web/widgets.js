@@ -86,7 +86,8 @@ export function dialog(look, label, close, attributes, ...children) {
 
 /** The node's next step in the page's words. One that only a command can take has none. */
 export function advice(next) {
-  const words = next?.step === 'advice' ? next.text : texts.steps[next?.step];
+  const step = next?.step === 'advice' ? next.text : texts.steps[next?.step];
+  const words = typeof step === 'function' ? step(next) : step;
   return words && h('span.advice', {}, formatSentence(words));
 }
 

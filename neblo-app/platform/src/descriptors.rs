@@ -25,6 +25,16 @@ pub fn raise_limit() -> Option<u64> {
     }
 }
 
+/// Returns whether an error says that this process has reached its limit.
+pub fn is_at_limit(error: &std::io::Error) -> bool {
+    #[cfg(unix)]
+    let code = rustix::io::Errno::MFILE.raw_os_error();
+    // `WSAEMFILE`.
+    #[cfg(windows)]
+    let code = 10_024;
+    error.raw_os_error() == Some(code)
+}
+
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;

@@ -1,7 +1,9 @@
 //! Puts next steps into the words of the commands. The API sends both: the words as `hint`, and the step as `next`.
 
 use std::path::Path;
+use std::time::Duration;
 
+use neblo_protocol::interface::describe_wait;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::problem::{NextStep, NodeProblem, Problem, ProgramProblem, Reason, quote};
@@ -25,6 +27,9 @@ pub(crate) struct ApiProblem {
     /// Whether such a call can succeed later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     retryable: Option<bool>,
+    /// The time to wait before the next try, if a limit has refused the request. The header `Retry-After` has it in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) retry_after_ms: Option<u64>,
 }
 
 /// Skips a step of a later release. Its `hint` says the same.
@@ -44,7 +49,12 @@ impl ApiProblem {
 
 impl From<NodeProblem> for ApiProblem {
     fn from(problem: NodeProblem) -> Self {
-        Self { next: problem.next.clone(), problem: problem.into(), reason: None, retryable: None }
+        let next = problem.next.clone();
+        let retry_after_ms = match next {
+            Some(NextStep::TryAgainIn { seconds }) => Some(seconds.saturating_mul(1_000)),
+            _ => None,
+        };
+        Self { next, problem: problem.into(), reason: None, retryable: None, retry_after_ms }
     }
 }
 
@@ -75,6 +85,7 @@ pub(crate) fn write_hint(step: &NextStep, selection: &str) -> String {
         NextStep::ListenElsewhere => "stop the program that has this port, or listen elsewhere: --listen /ip4/0.0.0.0/tcp/0 takes a free port".into(),
         NextStep::UseAnotherDirectory => "to be in both, choose a new folder with --data-dir".into(),
         NextStep::WaitUntilReady => "wait until the node is ready (`neblo status --wait-ready`), then try again".into(),
+        NextStep::TryAgainIn { seconds } => format!("try again in {}", describe_wait(Duration::from_secs(*seconds))),
         NextStep::CheckConnection => "try again; `neblo status` shows how the node is connected".into(),
         NextStep::Invite => "invite a friend with `neblo invite`, or wait until one starts the computer".into(),
         NextStep::AllowWeak => "if you trust them, add --allow-weak to your commands; otherwise wait for more friends".into(),

@@ -25,9 +25,11 @@ pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
             "wait until another computer goes offline, or ask the founder to set `subgroup_size = 150` in neblo.toml and to restart",
         ),
         Failure::CodeRefused | Failure::Removed => unreachable.next(NextStep::AskForNewCode),
-        Failure::Refused => unreachable.advise("the others are busy, or you have asked too often: wait some seconds"),
-        Failure::StreamRefused(Refusal::Full) => {
-            unreachable.advise("too many may be using it now: try again in a minute")
+        Failure::LimitReached(_) | Failure::Overloaded | Failure::StreamRefused(Refusal::Full) => {
+            match failure.retry_after() {
+                Some(wait) => unreachable.retry_after(wait),
+                None => problem(Code::Failed).advise("remove some first"),
+            }
         }
         Failure::Gone | Failure::NotFound | Failure::NoReceiver => {
             problem(Code::NotFound).advise("its publisher may come back: try again later")
@@ -48,6 +50,11 @@ pub(super) fn describe(failure: &Failure) -> String {
         Failure::CircleFull => "the circle is full: as many computers are online as it has room for".to_owned(),
         Failure::CodeRefused => "your code was closed or taken back before you came".to_owned(),
         Failure::Removed => "your invitation has been taken back, or that of the friend who invited you".to_owned(),
+        Failure::LimitReached(limit) => limit.to_string(),
+        Failure::Overloaded => "a computer on the way is overloaded".to_owned(),
+        Failure::StreamRefused(Refusal::Full) => {
+            "it is at its limit of 200 callers, or a relay on the way is at its limit of streams".to_owned()
+        }
         Failure::TooFew { .. } => "nobody else is here".to_owned(),
         Failure::LeadsAlone => "too few others are here to hide what you do".to_owned(),
         Failure::NoRoute | Failure::NotSubscribed => "the node is not connected to the others yet".to_owned(),

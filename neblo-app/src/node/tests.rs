@@ -27,7 +27,7 @@ pub(super) async fn start_node_with(net: &Testnet, dir: &Path, config: Config) -
 }
 
 /// The same for the founder of a circle.
-pub(super) async fn start_founder(net: &Testnet, dir: &Path) -> Node {
+pub(crate) async fn start_founder(net: &Testnet, dir: &Path) -> Node {
     let data_dir = dir.join("data");
     found_circle(&data_dir, "club", &Randomness::from_machine(&net.add_machine())).unwrap();
     start_node_with(net, dir, Config::load(&data_dir, Overrides::default()).unwrap()).await

@@ -1,6 +1,7 @@
 //! A problem as the node states it. Its next step is typed, so that commands, page and library each put it in their own words.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,8 @@ pub(crate) enum NextStep {
     UseAnotherDirectory,
     /// Wait until the node is ready.
     WaitUntilReady,
+    /// Try again after so many seconds, because a limit has refused the request.
+    TryAgainIn { seconds: u64 },
     /// Look how the node is connected, and try again.
     CheckConnection,
     /// Invite a friend, or wait for one.
@@ -199,6 +202,11 @@ impl NodeProblem {
     /// Adds a next step that is the same in all front ends.
     pub(crate) fn advise(self, text: impl Into<String>) -> Self {
         self.next(NextStep::Advice { text: text.into() })
+    }
+
+    /// Says when a limit that has refused the request lets it through.
+    pub(crate) fn retry_after(self, wait: Duration) -> Self {
+        self.next(NextStep::TryAgainIn { seconds: wait.as_secs().max(1) })
     }
 
     /// Puts the next step into the words of a front end.

@@ -1,5 +1,7 @@
 //! The failures of programs that use the framework through the node.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Code, NodeProblem};
@@ -13,7 +15,7 @@ pub(crate) enum Reason {
     Invalid,
     /// The token is unknown, or does not allow this.
     Forbidden,
-    /// The program has reached one of its limits.
+    /// The call has reached a limit of the program, the node or the circle. The message names it.
     Limit,
     /// Nobody listens there, or that node is off.
     NotFound,
@@ -50,6 +52,15 @@ impl ProgramProblem {
             Reason::NotRunning => (Code::NotRunning, true),
         };
         Self { problem: NodeProblem::new(code, message.to_string()), reason, is_retryable }
+    }
+
+    /// Refuses a call for a limit that frees itself when other calls end.
+    pub(crate) fn limit(message: impl ToString) -> Self {
+        Self::new(Reason::Limit, message).retry_after(Duration::from_secs(1))
+    }
+
+    pub(crate) fn retry_after(self, wait: Duration) -> Self {
+        Self { problem: self.problem.retry_after(wait), ..self }
     }
 
     pub(crate) fn invalid(message: impl ToString) -> Self {

@@ -19,6 +19,7 @@ interface Failure {
   message: string;
   reason?: string;
   retryable?: boolean;
+  retry_after_ms?: number;
 }
 
 /** One request and its answer. */
@@ -115,14 +116,18 @@ async function* readLines(response: IncomingMessage): AsyncGenerator<string, voi
   if (rest) yield rest;
 }
 
-function decodeFailure({ reason = 'invalid', message, retryable = false }: Failure): NebloError {
-  return new NebloError(reason, message, { isRetryable: retryable });
+function decodeFailure({ reason = 'invalid', message, retryable = false, retry_after_ms }: Failure): NebloError {
+  return new NebloError(reason, message, { isRetryable: retryable, retryAfter: retry_after_ms });
 }
 
 function explainUnreachable(endpoint: Endpoint, cause: NodeJS.ErrnoException): NebloError {
   if (cause.code === 'EACCES') {
     const message = 'the NEBLO node belongs to another user: ask for a token from `neblo grant`';
     return new NebloError('forbidden', message, { cause });
+  }
+  if (cause.code === 'EMFILE') {
+    const message = 'this process is at its limit of open files, and each call takes one: try again when one has ended';
+    return new NebloError('limit', message, { cause, isRetryable: true, retryAfter: 1000 });
   }
   const isOff = cause.code === 'ENOENT' || cause.code === 'ECONNREFUSED';
   const message = isOff ? endpoint.offMessage : `cannot reach the NEBLO node: ${cause.message}`;

@@ -8,12 +8,19 @@ export class NebloError extends Error {
   readonly reason: string;
   /** Whether the same call can succeed later. */
   readonly isRetryable: boolean;
+  /** The milliseconds to wait before the next try, if a limit has refused the call. */
+  readonly retryAfter: number | undefined;
 
   /** @internal */
-  constructor(reason: string, message: string, options: { cause?: unknown; isRetryable?: boolean } = {}) {
+  constructor(
+    reason: string,
+    message: string,
+    options: { cause?: unknown; isRetryable?: boolean; retryAfter?: number | undefined } = {},
+  ) {
     super(message, options);
     this.reason = reason;
     this.isRetryable = options.isRetryable ?? reason === 'not_running';
+    this.retryAfter = options.retryAfter;
   }
 }
 

@@ -75,8 +75,9 @@ async def test_a_limit_refuses_one_program_and_no_other(circle: list[Member]) ->
     greedy, modest = [await neblo.find_node(token=token) for token in tokens]
     readers = [greedy.states() for _ in range(32)]
     await asyncio.gather(*map(anext, readers))
-    with pytest.raises(neblo.LimitReached, match="32 readers"):
+    with pytest.raises(neblo.LimitReached, match="32 readers") as refusal:
         await anext(greedy.states())
+    assert refusal.value.retry_after == 1
     await anext(modest.states())
 
 

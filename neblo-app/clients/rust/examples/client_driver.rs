@@ -47,6 +47,14 @@ impl Driver {
             "reset" => require(&mut self.stream)?.reset(),
             "drop" => self.stream = None,
             "post" => return Ok(node.topic(name).post(text).await?.withdrawal_token.into()),
+            "post_many" => {
+                let mut calls = tokio::task::JoinSet::new();
+                for number in 0..size {
+                    let topic = node.topic(name);
+                    calls.spawn(async move { topic.post(number.to_string()).await });
+                }
+                calls.join_all().await.into_iter().try_for_each(|receipt| receipt.map(drop))?;
+            }
             "withdraw" => node.topic(name).withdraw(text).await?,
             "list_posts" => {
                 let posts = node.topic(name).list_posts().await?;

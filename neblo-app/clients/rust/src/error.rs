@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -19,7 +20,7 @@ pub enum Reason {
     Invalid,
     /// The token is unknown, or does not allow this.
     Forbidden,
-    /// This program has reached one of its limits.
+    /// The call has reached a limit of this program, the node or the circle. The error's text names it.
     Limit,
     /// Nobody listens there, or that node is off.
     NotFound,
@@ -42,11 +43,18 @@ pub struct Error {
     message: String,
     #[serde(default)]
     retryable: bool,
+    retry_after_ms: Option<u64>,
 }
 
 impl Error {
     pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), retryable: reason == Reason::NotRunning }
+        Self { reason, message: message.into(), retryable: reason == Reason::NotRunning, retry_after_ms: None }
+    }
+
+    pub(crate) fn out_of_descriptors() -> Self {
+        let message =
+            "this process is at its limit of open files, and each call takes one: try again when one has ended";
+        Self { retryable: true, retry_after_ms: Some(1_000), ..Self::new(Reason::Limit, message) }
     }
 
     pub(crate) fn stopped() -> Self {
@@ -65,6 +73,11 @@ impl Error {
     /// Returns whether the same call can succeed later.
     pub fn is_retryable(&self) -> bool {
         self.retryable
+    }
+
+    /// Returns how long to wait before the next try, if a limit has refused the call.
+    pub fn retry_after(&self) -> Option<Duration> {
+        self.retry_after_ms.map(Duration::from_millis)
     }
 }
 

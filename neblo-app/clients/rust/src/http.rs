@@ -111,6 +111,7 @@ impl Api {
                     "the NEBLO node belongs to another user: ask for a token from `neblo grant`",
                 );
             }
+            _ if neblo_platform::descriptors::is_at_limit(error) => return Error::out_of_descriptors(),
             _ if !is_off => format!("cannot reach the NEBLO node: {error}"),
             Endpoint::DataDir(dir) => {
                 format!(

@@ -16,14 +16,22 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{MethodFilter, MethodRouter, on},
 };
+use futures::TryStreamExt;
+use neblo_behaviour::topic::MAX_POST;
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeOwned, Error},
 };
 
-use super::{responses::ErrorResponse, viewing::RequestedRange};
+use super::{programs::Caller, responses::ErrorResponse, viewing::RequestedRange};
 use crate::problem::NodeProblem;
 
+/// Longest request body, except for published content.
+pub(super) const MAX_REQUEST: usize = 256 * 1024;
+/// The same at the port for tokens. The longest post takes 11 KiB.
+pub(super) const MAX_TOKEN_REQUEST: usize = 32 * 1024;
+/// Bytes of a longer body that are still read. A client that cannot finish writing would see a broken socket in place of the refusal.
+const MAX_DISCARDED: usize = 64 << 20;
 /// Most characters of a request that a refusal repeats.
 const MAX_QUOTED: usize = 300;
 /// Longest refusal of axum that is read.
@@ -142,12 +150,32 @@ async fn check_request(State(checks): State<Checks>, request: Request, next: Nex
     (checks.query)(request.uri())?;
     let (head, mut body) = request.into_parts();
     if let Some(check) = checks.body {
-        // The head carries the limit for the body's length.
-        let bytes = Bytes::from_request(Request::from_parts(head.clone(), body), &()).await.map_err(refuse)?;
+        let has_token = head.extensions.get::<Caller>().is_some();
+        let bytes = read_body(body, if has_token { MAX_TOKEN_REQUEST } else { MAX_REQUEST }).await?;
         check(&bytes)?;
         body = bytes.into();
     }
     Ok(convert_rejection(next.run(Request::from_parts(head, body)).await).await)
+}
+
+async fn read_body(body: Body, limit: usize) -> Result<Vec<u8>, NodeProblem> {
+    let mut chunks = body.into_data_stream();
+    let mut bytes = Vec::new();
+    let mut len = 0;
+    while len <= MAX_DISCARDED
+        && let Some(chunk) = chunks.try_next().await.map_err(refuse)?
+    {
+        len += chunk.len();
+        if len <= limit {
+            bytes.extend_from_slice(&chunk);
+        }
+    }
+    if len > limit {
+        let (limit, post) = (limit >> 10, MAX_POST >> 10);
+        let message = format!("the request is longer than the limit of {limit} KiB; a post has at most {post} KiB");
+        return Err(NodeProblem::usage(message).advise("make it shorter"));
+    }
+    Ok(bytes)
 }
 
 /// Gives axum's own refusals, such as that of a wrong content type, the form of all errors.

@@ -64,13 +64,16 @@ impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         let status = match self.error.problem.code {
             _ if self.error.reason == Some(Reason::Forbidden) => StatusCode::FORBIDDEN,
-            _ if self.error.reason == Some(Reason::Limit) => StatusCode::TOO_MANY_REQUESTS,
+            _ if self.error.reason == Some(Reason::Limit) || self.error.retry_after_ms.is_some() => {
+                StatusCode::TOO_MANY_REQUESTS
+            }
             Code::Usage => StatusCode::BAD_REQUEST,
             Code::NotFound => StatusCode::NOT_FOUND,
             Code::Unreachable => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        (status, Json(self)).into_response()
+        let retry_after = self.error.retry_after_ms.map(|wait| [(header::RETRY_AFTER, wait.div_ceil(1_000))]);
+        (status, retry_after, Json(self)).into_response()
     }
 }
 

@@ -29,10 +29,6 @@ use crate::{
 pub(super) const NO_SUCH_CALL: &str = "the API has no such call";
 /// Header that carries [`PublishRequest`] as JSON when the body is the content.
 pub(super) const REQUEST_HEADER: &str = "neblo-request";
-/// Longest request body, except for published content.
-const MAX_REQUEST: usize = 256 * 1024;
-/// The same at the port for tokens. The longest post takes 11 KiB.
-const MAX_TOKEN_REQUEST: usize = 32 * 1024;
 
 /// The user behind a browser. Only requests of the page have it.
 type Browser = Option<Extension<Owner>>;
@@ -54,7 +50,7 @@ macro_rules! routes {
 pub(crate) fn build_router(service: Service) -> Router {
     add_owner_routes(add_framework_routes(Router::new()))
         .fallback(async || ErrorResponse::from(Problem::new(Code::NotFound, NO_SUCH_CALL)))
-        .layer(DefaultBodyLimit::max(MAX_REQUEST))
+        .layer(DefaultBodyLimit::max(requests::MAX_REQUEST))
         .layer(Extension(programs::FromOwner))
         .with_state(service)
 }
@@ -63,7 +59,6 @@ pub(crate) fn build_router(service: Service) -> Router {
 pub(super) fn build_token_router(service: Service) -> Router {
     add_framework_routes(Router::new())
         .fallback(async || ErrorResponse::from(ProgramProblem::forbidden("a token reaches no such call")))
-        .layer(DefaultBodyLimit::max(MAX_TOKEN_REQUEST))
         .with_state(service)
 }
 

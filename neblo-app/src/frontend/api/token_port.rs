@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::{
     Router,
+    body::{Body, to_bytes},
     http::{HeaderMap, Request, header},
     response::IntoResponse,
 };
@@ -19,13 +20,16 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
+use neblo_behaviour::Clock;
 use tokio::{net::TcpStream, task::JoinSet};
 
-use super::{programs::Caller, responses::ErrorResponse, routes::build_token_router};
+use super::{programs::Caller, requests::MAX_TOKEN_REQUEST, responses::ErrorResponse, routes::build_token_router};
 use crate::{node::Service, problem::ProgramProblem, streams::local_users::is_from_own_user};
 
-/// Most connections, without those that have become streams. Further ones are closed at once.
+/// Most connections, without those that have become streams. Further ones get a refusal.
 const MAX_CONNECTIONS: usize = 2_048;
+/// Most connections that wait for that refusal. Further ones wait in the system's queue.
+const MAX_REFUSED: usize = 256;
 /// The time and the bytes for a request's head. Nobody without a token gets further.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_HEAD: usize = 16 * 1024;
@@ -45,6 +49,7 @@ pub(super) async fn serve_tokens(service: Service) -> Infallible {
     let router = build_token_router(service.clone());
     let mut listeners = tokens.watch_listener();
     let mut connections = JoinSet::new();
+    let mut refused = JoinSet::new();
     loop {
         let listener = listeners.borrow_and_update().clone();
         let accepted = tokio::select! {
@@ -53,7 +58,12 @@ pub(super) async fn serve_tokens(service: Service) -> Infallible {
         };
         while connections.try_join_next().is_some() {}
         match accepted {
-            Ok(_) if connections.len() >= MAX_CONNECTIONS => {}
+            Ok((socket, _)) if connections.len() >= MAX_CONNECTIONS => {
+                if refused.len() >= MAX_REFUSED {
+                    refused.join_next().await;
+                }
+                refused.spawn(refuse_connection(socket, clock.clone()));
+            }
             Ok((socket, client)) => {
                 drop(connections.spawn(serve_connection(socket, client, service.clone(), router.clone())))
             }
@@ -78,9 +88,27 @@ async fn serve_connection(socket: TcpStream, client: SocketAddr, service: Servic
             Err(refusal) => Ok(([(header::CONNECTION, "close")], ErrorResponse::from(refusal)).into_response()),
         }
     };
+    let http = create_server();
+    let _program_gone = http.serve_connection(TokioIo::new(socket), service_fn(answer)).with_upgrades().await;
+}
+
+async fn refuse_connection(socket: TcpStream, clock: Clock) {
+    let answer = |request: Request<Incoming>| async move {
+        // A socket that closes with unread bytes is reset, and the answer may be lost.
+        let _is_read = to_bytes(Body::new(request.into_body()), MAX_TOKEN_REQUEST).await;
+        let refusal = ProgramProblem::limit(format!(
+            "the port for tokens has {MAX_CONNECTIONS} calls already, which is its limit: try again when one has ended"
+        ));
+        Ok::<_, Infallible>(([(header::CONNECTION, "close")], ErrorResponse::from(refusal)).into_response())
+    };
+    let serving = create_server().serve_connection(TokioIo::new(socket), service_fn(answer));
+    let _program_gone = clock.timeout(HEAD_TIMEOUT, serving).await;
+}
+
+fn create_server() -> http1::Builder {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_HEAD);
-    let _program_gone = http.serve_connection(TokioIo::new(socket), service_fn(answer)).with_upgrades().await;
+    http
 }
 
 async fn authenticate(

@@ -1,5 +1,6 @@
 //! Puts next steps into the words of the library.
 
+use crate::model::write_hint;
 use crate::problem::{NextStep, NodeProblem, Problem};
 
 /// Words a problem for a program. Steps that [`Files`](super::Files) has no call for are left out.
@@ -7,6 +8,7 @@ pub(super) fn word(problem: NodeProblem) -> Problem {
     problem.word(|step| {
         Some(match step {
             NextStep::Advice { text } => text.clone(),
+            NextStep::TryAgainIn { .. } => write_hint(step, ""),
             NextStep::WaitUntilReady | NextStep::CheckConnection => {
                 "try again, or wait longer with `Options::with_deadline`".into()
             }

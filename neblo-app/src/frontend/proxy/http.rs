@@ -6,7 +6,7 @@ use std::io;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
-use hyper::header::{CONNECTION, HOST, HeaderValue, ORIGIN, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION};
+use hyper::header::{CONNECTION, HOST, HeaderValue, ORIGIN, PROXY_AUTHENTICATE, PROXY_AUTHORIZATION, RETRY_AFTER};
 use hyper::http::uri::Scheme;
 use hyper::service::service_fn;
 use hyper::upgrade::Upgraded;
@@ -79,7 +79,14 @@ async fn answer(request: Request<Incoming>, gate: &Gate, interim: InterimSender)
                 "it gave no answer in HTTP, so its server may be off".to_owned()
             }
         },
-        Err(error) => error.to_string(),
+        Err(error) => match error.retry_after() {
+            Some(wait) => {
+                let failure =
+                    write_failure(StatusCode::SERVICE_UNAVAILABLE, format!("Cannot reach {}: {error}\n", service.host));
+                return (([(RETRY_AFTER, wait.as_secs())], failure).into_response(), None);
+            }
+            None => error.to_string(),
+        },
     };
     (write_failure(StatusCode::BAD_GATEWAY, format!("Cannot reach {}: {failure}\n", service.host)), None)
 }

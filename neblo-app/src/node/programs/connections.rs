@@ -43,7 +43,8 @@ impl Program {
             Pause::Auto if request.pauses_open_streams => PauseRule::UnlessTrusted(net::Pause::AllTraffic),
             pause => convert_pause(pause),
         });
-        let permit = self.quota.take(Resource::DialledConnection)?;
+        let turn = self.quota.take_in_turn(Resource::DialledConnection, handle.clock());
+        let permit = self.quota.take(Resource::WaitingCall)?.run(turn).await??;
         let checked = self.check_grant("dial that service", |grant| grant.dial.contains(&service.to_host_name()));
         if checked.is_err() && !self.may_find(&service).await {
             checked?;
@@ -107,7 +108,7 @@ impl Program {
     pub(crate) async fn open_stream(&self, id: &str) -> Result<ForwardedStream, ProgramProblem> {
         self.wait_with(id, |entry| async move {
             let (connection, uploads) = expect_connection(entry)?;
-            let permit = self.quota.take(Resource::Stream)?;
+            let permit = self.quota.take_in_turn(Resource::Stream, self.environment.handle.clock()).await?;
             let opened = fail_if_paused(self.environment.handle.clock(), &connection, connection.open_stream()).await?;
             Ok(self.prepare_stream(opened.map_err(explain_end)?, &uploads, permit))
         })

@@ -100,8 +100,13 @@ impl From<Failure> for ProgramProblem {
             Failure::Invalid(_) | Failure::NoCircle | Failure::NoCatalogue => Reason::Invalid,
             Failure::NotFound | Failure::Gone | Failure::UnknownPost => Reason::NotFound,
             Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone => Reason::TooFewPeople,
+            Failure::LimitReached(_) => Reason::Limit,
             _ => Reason::Network,
         };
-        Self { is_retryable: failure.is_retryable(), ..Self::new(reason, failure) }
+        let refusal = Self { is_retryable: failure.is_retryable(), ..Self::new(reason, &failure) };
+        match failure.retry_after() {
+            Some(wait) => refusal.retry_after(wait),
+            None => refusal,
+        }
     }
 }

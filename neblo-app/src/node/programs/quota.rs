@@ -1,17 +1,23 @@
 //! Limits what one program holds, and counts its buffers in the node's memory budget.
 
 use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
+use std::time::Duration;
 
 use futures::stream::{BoxStream, unfold};
 use futures::{Stream, StreamExt};
 use neblo_behaviour::internal::MemoryBudgetExt;
-use neblo_behaviour::{MemoryBudget, internal::budget::Charge};
+use neblo_behaviour::{Clock, MemoryBudget, internal::budget::Charge};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::problem::{ProgramProblem, Reason};
+
+/// A call that waits its turn is refused if no place has come free for this long. The program then seems to keep what it has.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The events of a long call. An error is the last one. Dropping the stream ends the call.
 pub(crate) type EventStream<E> = BoxStream<'static, Result<E, ProgramProblem>>;
@@ -43,9 +49,9 @@ const LIMITS: [Limit; 7] = [
     Limit { name: "streams", count: 512, kibibytes: 144 },
     // HTTP queues up to 16 posts for a slow reader.
     Limit { name: "readers of topics, listeners or states", count: 32, kibibytes: 208 },
-    // The node has 64 under way at most, and needs some itself.
-    Limit { name: "posts under way", count: 16, kibibytes: 64 },
-    Limit { name: "waiting calls", count: 512, kibibytes: 32 },
+    // Most of them only wait their turn in the framework.
+    Limit { name: "posts and withdrawals under way", count: 1_024, kibibytes: 48 },
+    Limit { name: "waiting calls", count: 1_024, kibibytes: 32 },
 ];
 
 /// The limit that all programs share.
@@ -65,7 +71,7 @@ impl Quotas {
     /// Opens the quota of a program. Each of its permits keeps that `owner` alive.
     pub(super) fn open(&self, id: [u8; 32], owner: Weak<dyn Send + Sync>) -> Quota {
         let counts = LIMITS.map(|limit| Semaphore::new(limit.count).into());
-        Quota { id, owner, counts, shared: self.clone(), revoked: CancellationToken::new() }
+        Quota { id, owner, counts, turns: Default::default(), shared: self.clone(), revoked: CancellationToken::new() }
     }
 }
 
@@ -74,6 +80,8 @@ pub(super) struct Quota {
     id: [u8; 32],
     owner: Weak<dyn Send + Sync>,
     counts: [Arc<Semaphore>; LIMITS.len()],
+    /// Counts the calls that have got their turn for each resource.
+    turns: [AtomicU64; LIMITS.len()],
     shared: Quotas,
     revoked: CancellationToken,
 }
@@ -81,17 +89,33 @@ pub(super) struct Quota {
 impl Quota {
     /// Takes a permit, or refuses at once.
     pub(super) fn take(&self, resource: Resource) -> Result<Permit, ProgramProblem> {
-        let Limit { name, count, kibibytes } = LIMITS[resource as usize];
-        let place = self.counts[resource as usize].clone().try_acquire_owned().map_err(|_| {
-            ProgramProblem::new(Reason::Limit, format!("this program has {count} {name} already, which is its limit"))
-        })?;
-        let memory = self.shared.kibibytes.clone().try_acquire_many_owned(kibibytes).map_err(|_| {
-            ProgramProblem::new(
-                Reason::Limit,
-                "programs hold all the memory that the node has for them: half of limits.memory",
-            )
-        })?;
-        Ok(self.create_permit(place, memory))
+        let place = self.counts[resource as usize].clone().try_acquire_owned().map_err(|_| explain_count(resource))?;
+        let memory = self.shared.kibibytes.clone().try_acquire_many_owned(LIMITS[resource as usize].kibibytes);
+        Ok(self.create_permit(place, memory.map_err(|_| self.explain_memory())?))
+    }
+
+    /// Waits for a permit as long as the calls ahead get theirs.
+    pub(super) async fn take_in_turn(&self, resource: Resource, clock: &Clock) -> Result<Permit, ProgramProblem> {
+        let turns = &self.turns[resource as usize];
+        let mut waiting = pin!(self.wait_for(resource));
+        loop {
+            let turns_before = turns.load(Ordering::Relaxed);
+            if let Ok(permit) = clock.timeout(PATIENCE, &mut waiting).await {
+                turns.fetch_add(1, Ordering::Relaxed);
+                return permit;
+            }
+            if turns.load(Ordering::Relaxed) == turns_before {
+                let has_memory = self.shared.kibibytes.available_permits() > 0;
+                return Err(if has_memory { explain_count(resource) } else { self.explain_memory() });
+            }
+        }
+    }
+
+    fn explain_memory(&self) -> ProgramProblem {
+        let mebibytes = (self.shared.budget.limit() / 2) >> 20;
+        ProgramProblem::limit(format!(
+            "programs hold all {mebibytes} MiB that the node has for them, which is half of limits.memory: try again when a call has ended"
+        ))
     }
 
     /// Waits for a permit. Accepting does so, because a busy caller must not make a server fail.
@@ -119,6 +143,13 @@ impl Quota {
     }
 }
 
+fn explain_count(resource: Resource) -> ProgramProblem {
+    let Limit { name, count, .. } = LIMITS[resource as usize];
+    ProgramProblem::limit(format!(
+        "this program has {count} {name} already, which is its limit: try again when one has ended"
+    ))
+}
+
 pub(super) fn explain_stop() -> ProgramProblem {
     ProgramProblem::new(Reason::NotRunning, "the node is stopping")
 }
@@ -140,7 +171,7 @@ impl Permit {
             biased;
             () = self.revoked.cancelled() => Err(ProgramProblem::forbidden("the token has been taken back")),
             () = self.stopping.cancelled() => Err(explain_stop()),
-            () = cut_off => Err(ProgramProblem::new(Reason::Limit, "the node's memory is full, and this program held most")),
+            () = cut_off => Err(ProgramProblem::limit("the node has reached limits.memory, and this program held most: try again with less at once")),
             done = work => Ok(done),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use neblo_behaviour::internal::AddressExt;
 use neblo_behaviour::net::Address;
 
-use super::Program;
+use super::{Program, quota::Resource};
 use crate::{
     formats::codes::service::ServiceAddress,
     model::{DialRequest, Grant, ListenRequest, Pause, ReadRequest, StatesRequest, WatchRequest},
@@ -88,5 +88,23 @@ fn a_token_cannot_agree_to_weak_anonymity() {
         for allow_weak in [false, true] {
             assert_eq!(is_forbidden(program.watch_states(&StatesRequest { allow_weak })), allow_weak);
         }
+    });
+}
+
+#[test]
+fn a_call_waits_while_places_come_free_and_is_refused_when_none_does() {
+    run_with_token(async |program| {
+        let (quota, clock) = (&program.quota, program.environment.handle.clock());
+        // The last ones wait for 12 s.
+        let dial = async |_| {
+            let _permit = quota.take_in_turn(Resource::DialledConnection, clock).await.unwrap();
+            clock.sleep(Duration::from_secs(3)).await;
+        };
+        futures::future::join_all((0..5 * 64).map(dial)).await;
+
+        let _kept: Vec<_> = (0..64).map(|_| quota.take(Resource::DialledConnection).unwrap()).collect();
+        let refusal = quota.take_in_turn(Resource::DialledConnection, clock).await.err().unwrap();
+        assert_eq!(refusal.reason, Reason::Limit);
+        assert!(refusal.problem.message.contains("64 dialled connections"));
     });
 }

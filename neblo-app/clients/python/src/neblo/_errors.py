@@ -8,10 +8,14 @@ logger = logging.getLogger("neblo")
 
 
 class Error(OSError):
-    """A call has failed. `reason` names the cause, and `is_retryable` says whether the same call can succeed later."""
+    """A call has failed. `reason` names the cause, and `is_retryable` says whether the same call can succeed later.
+
+    If a limit has refused the call, `retry_after` has the seconds to wait before the next try.
+    """
 
     reason = "invalid"
     is_retryable = False
+    retry_after: float | None = None
 
 
 class NotRunning(Error):
@@ -34,7 +38,7 @@ class Forbidden(Error):
 
 
 class LimitReached(Error):
-    """This program has reached one of its limits."""
+    """The call has reached a limit of this program, the node or the circle. The message names it."""
 
     reason = "limit"
 
@@ -45,13 +49,15 @@ class NotFound(Error):
     reason = "not_found"
 
 
-def create_error(reason: str, message: str, is_retryable: bool = False) -> Error:
+def create_error(reason: str, message: str, is_retryable: bool = False, retry_after: float | None = None) -> Error:
     kinds = {kind.reason: kind for kind in (NotRunning, Forbidden, LimitReached, NotFound)}
     error = kinds.get(reason, Error)(message)
     error.reason = reason
     error.is_retryable = is_retryable
+    error.retry_after = retry_after
     return error
 
 
 def decode_error(error: dict[str, Any]) -> Error:
-    return create_error(error.get("reason", "invalid"), error["message"], error.get("retryable", False))
+    retry_after = error["retry_after_ms"] / 1000 if "retry_after_ms" in error else None
+    return create_error(error.get("reason", "invalid"), error["message"], error.get("retryable", False), retry_after)

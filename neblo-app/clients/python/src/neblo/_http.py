@@ -1,6 +1,7 @@
 """Calls the node's API. Each call has a socket of its own, so a slow one holds up no other."""
 
 import asyncio
+import errno
 import json
 from collections.abc import AsyncGenerator
 from contextlib import closing
@@ -10,7 +11,7 @@ from typing import Any, cast
 import h11
 
 from ._discovery import Endpoint
-from ._errors import Error, Forbidden, NodeTooOld, NotRunning, decode_error
+from ._errors import Error, Forbidden, NodeTooOld, NotRunning, create_error, decode_error
 from ._tasks import spawn
 
 Json = dict[str, Any]
@@ -20,6 +21,7 @@ RECONNECT_PAUSE = 0.25
 # The longest answer or event. The longest post takes 11 KiB.
 MAX_ANSWER = 1 << 20
 STOPPED = "the NEBLO node has stopped"
+NO_DESCRIPTOR = "this process is at its limit of open files, and each call takes one: try again when one has ended"
 
 # The cancelled calls of `ask_once` that have an answer, or may still get one.
 _unclaimed: dict[object, asyncio.Task[Any]] = {}
@@ -157,6 +159,8 @@ async def _connect(endpoint: Endpoint, call: Call) -> None:
     except PermissionError as error:
         raise Forbidden("the NEBLO node belongs to another user: ask for a token from `neblo grant`") from error
     except OSError as error:
+        if error.errno == errno.EMFILE:
+            raise create_error("limit", NO_DESCRIPTOR, is_retryable=True, retry_after=1) from error
         raise NotRunning(f"cannot reach the NEBLO node: {error}") from error
 
 

@@ -11,7 +11,7 @@ use crate::{
         openapi::generate,
         routes::{REQUEST_HEADER, build_token_router},
     },
-    node::tests::start_node,
+    node::tests::{start_founder, start_node},
 };
 
 const SLIP: &str = "misspelt";
@@ -92,7 +92,7 @@ fn other_wrong_requests_get_the_promised_form_too() {
             ("post", "/v1/publish", "{", "EOF"),
             ("post", "/v1/cache/empty", "false", "no fields"),
             ("post", "/v1/drafts/first/discard", "", "first"),
-            ("post", "/v1/wishes/remove", &long, "limit"),
+            ("post", "/v1/wishes/remove", &long, "limit of 256 KiB"),
             ("put", "/v1/status", "", "method"),
         ] {
             let (status, answer) = send(&router, method, path, &Value::Null, body).await;
@@ -119,5 +119,28 @@ fn a_request_without_a_known_caller_has_no_rights() {
             let (_, answer) = send(&router, method, path, &Value::Null, body).await;
             assert_eq!(answer["error"]["reason"], "forbidden", "{path}");
         }
+    });
+}
+
+#[test]
+fn a_thousand_posts_wait_and_a_refusal_says_when_to_try_again() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_founder(&net, dir.path()).await;
+        let router = build_router(node.service().clone());
+        let post = || {
+            let request = Request::post("/v1/topics/post").header("content-type", "application/json");
+            let body = json!({ "topic": "board", "payload": "" }).to_string();
+            router.clone().oneshot(request.body(Body::from(body)).unwrap())
+        };
+        // The node is alone, so all posts wait.
+        let mut calls: futures::stream::FuturesUnordered<_> = (0..=1_024).map(|_| post()).collect();
+        let refusal = calls.try_next().await.unwrap().unwrap();
+        assert_eq!(refusal.status(), StatusCode::TOO_MANY_REQUESTS);
+        assert_eq!(refusal.headers()[header::RETRY_AFTER], "1");
+        let answer: Value = serde_json::from_slice(&to_bytes(refusal.into_body(), 1 << 20).await.unwrap()).unwrap();
+        assert!(answer["error"]["message"].as_str().unwrap().contains("1024 posts"), "{answer}");
+        assert_eq!((&answer["error"]["reason"], &answer["error"]["retry_after_ms"]), (&json!("limit"), &json!(1_000)));
+        assert!(net.clock().timeout(std::time::Duration::from_secs(1), calls.try_next()).await.is_err());
     });
 }

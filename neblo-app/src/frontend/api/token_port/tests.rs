@@ -40,12 +40,16 @@ impl Port {
 }
 
 async fn is_served(socket: TcpStream, token: &str, headers: &str) -> bool {
+    read_status(socket, token, headers).await == Some(*b"HTTP/1.1 200")
+}
+
+async fn read_status(socket: TcpStream, token: &str, headers: &str) -> Option<[u8; 12]> {
     socket.set_nonblocking(true).unwrap();
     let mut socket = tokio::net::TcpStream::from_std(socket).unwrap();
     let head = format!("GET /v1/framework HTTP/1.1\r\n{headers}\r\nAuthorization: Bearer {token}\r\n\r\n");
     socket.write_all(head.as_bytes()).await.unwrap();
     let mut status = [0; 12];
-    socket.read_exact(&mut status).await.is_ok() && &status == b"HTTP/1.1 200"
+    socket.read_exact(&mut status).await.ok().map(|_| status)
 }
 
 #[tokio::test]
@@ -59,7 +63,7 @@ async fn the_port_refuses_unknown_tokens_and_web_pages() {
 }
 
 #[tokio::test]
-async fn a_full_port_closes_further_connections() {
+async fn a_full_port_refuses_further_connections() {
     neblo_platform::descriptors::raise_limit();
     let port = Port::open().await;
     // A paused clock stands still while a blocking task runs. So the silent connections stay open, also on a slow machine.
@@ -72,7 +76,7 @@ async fn a_full_port_closes_further_connections() {
     }
     let last = port.connect();
     assert!(is_served(last.try_clone().unwrap(), &port.granted.token, HOST).await);
-    assert!(!is_served(port.connect(), &port.granted.token, HOST).await);
+    assert_eq!(read_status(port.connect(), &port.granted.token, HOST).await, Some(*b"HTTP/1.1 429"));
 }
 
 #[cfg(target_os = "linux")]

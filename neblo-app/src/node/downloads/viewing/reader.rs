@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     node::downloads::Downloads,
-    problem::NodeProblem,
+    problem::{NextStep, NodeProblem},
     storage::content::{OrderedTarget, Root, Sink},
     streams::transfer::Fetcher,
     tasks,
@@ -98,8 +98,10 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn open(downloads: Downloads, view: View, range: Option<Range<u64>>) -> Result<Self, NodeProblem> {
         let permit = downloads.viewing.readers.clone().try_acquire_owned();
-        let _permit = permit
-            .map_err(|_| NodeProblem::failed(format!("{MAX_READERS} files are open already")).advise("close some"))?;
+        let _permit = permit.map_err(|_| {
+            NodeProblem::failed(format!("the node shows at most {MAX_READERS} files at once"))
+                .next(NextStep::TryAgainIn { seconds: 1 })
+        })?;
         let (len, is_whole) = (view.link.len, range.is_none() && view.link.len <= MAX_WHOLE);
         let pattern = if is_whole {
             Pattern::Whole
