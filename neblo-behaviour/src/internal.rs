@@ -1,6 +1,7 @@
 //! What only NEBLO's own crates need. No promise covers it.
 //!
-//! A method that only they call is part of a trait here, so that a program cannot reach it by accident.
+//! `neblo` announces rows of its own format, and moves files over single anonymous streams. The types for that are here. If only our
+//! crates call a method of a public type, it is part of a trait here, so that a program cannot reach it by accident.
 
 #![allow(
     async_fn_in_trait,
@@ -10,18 +11,31 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
-use libp2p_identity::PeerId;
-use neblo_protocol::interface::{Announcement, Company, Consent, Failure};
+use libp2p_identity::{Keypair, PeerId};
+use neblo_protocol::circle::{Chain, CircleStatus, Closing, CodeKey, Removal};
+use neblo_protocol::interface::{Consent, Failure};
 
 use self::address_policy::{Disclosure, Network};
 use self::budget::{Account, Owner};
 use self::layers::{PauseRule, StreamState};
 use crate::budget::MemoryBudget;
 use crate::net::{Address, Connection, ListenOptions, Listener, Stream};
-use crate::swarm::{Behaviour, Handle, Offer, SwarmConfig, Watcher};
+use crate::swarm::{Behaviour, Handle, SwarmConfig};
 
+pub use neblo_protocol::interface::{Announcement, CatalogueState, Hit, MAX_PUBLICATION, PublicationId, ShelfRow};
+
+pub use crate::gossip::author::derive_relay_seed;
+pub use crate::swarm::catalogue::CatalogueEvent;
+pub use crate::swarm::event::LookupEvent;
+pub use crate::swarm::handle::{
+    Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Incoming, IncomingStream, Lookup, Offer, Race,
+    Requests, Snapshot, Watcher,
+};
 pub use crate::swarm::keys::SwarmKeys;
+pub use crate::swarm::offers::OfferState;
+pub use crate::swarm::stream::{AnonymousStream, MAX_EARLY_DATA};
 
 /// Reads transport addresses.
 pub mod address {
@@ -43,6 +57,18 @@ pub mod budget {
 /// The layers of a connection, one by one. The exposed ports of `neblo-app` have links of their own.
 pub mod layers {
     pub use crate::net::layers::*;
+}
+
+/// Takes back a code below the member at the end of `chain`, whose key this is.
+pub fn sign_removal(key: &Keypair, chain: &Chain, code: CodeKey) -> Removal {
+    Removal { by: chain.clone(), code, signature: Default::default() }.sign(&SwarmKeys::new(key.clone()))
+}
+
+/// Closes a code that the member at the end of `chain` has made with this key.
+///
+/// The identities `members` stay, and so do all whom a member has seen by the time `unix`, in seconds since 1970.
+pub fn sign_closing(key: &Keypair, chain: &Chain, code: CodeKey, members: &[Vec<u8>], unix: u64) -> Closing {
+    Closing::sign(&SwarmKeys::new(key.clone()), chain, code, members, unix)
 }
 
 pub trait AddressExt {
@@ -108,6 +134,35 @@ pub trait HandleExt {
     fn with_consent(self, consent: Arc<Consent>) -> Self;
     async fn set_consent(&self, consent: Consent) -> Result<(), Failure>;
     fn end_consent_of_offers(&self);
+    async fn add_removal(&self, removal: Removal) -> Result<(), Failure>;
+    async fn add_closing(&self, closing: Closing) -> Result<(), Failure>;
+    async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure>;
+    async fn watch(&self) -> Result<Watcher, Failure>;
+    async fn describe_circle(&self) -> Result<Option<CircleStatus>, Failure>;
+    async fn request_receiver(&self, port: u16) -> Result<Requests, Failure>;
+    fn list_outdated_peers(&self) -> Vec<PeerId>;
+    fn deadline(&self) -> Duration;
+    fn clock_ahead(&self) -> i64;
+    fn relay_rate(&self) -> Option<u64>;
+    fn find_last_batch(&self) -> Option<SystemTime>;
+    fn offer_row(&self, announcement: Announcement) -> Offer;
+    fn incoming(&self) -> Incoming;
+    fn follow_rows(&self) -> Catalogue;
+    fn resume_catalogue(&self, saved: &[u8]) -> Catalogue;
+    fn search_rows(
+        &self,
+        query: Vec<u8>,
+        limit: u16,
+        window: Duration,
+        matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
+    ) -> Lookup;
+    fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup;
+    fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder;
+    async fn connect(&self, hit: &Hit, allow_weak: bool) -> Result<AnonymousStream, Failure>;
+    async fn connect_early(&self, hit: &Hit, allow_weak: bool, data: &[u8])
+    -> Result<(AnonymousStream, bool), Failure>;
+    fn directory(&self) -> Directory;
+    fn directory_answer(&self, ask: u64, rows: Vec<u64>);
 }
 
 impl HandleExt for Handle {
@@ -137,6 +192,105 @@ impl HandleExt for Handle {
 
     fn end_consent_of_offers(&self) {
         self.end_consent_of_offers();
+    }
+
+    async fn add_removal(&self, removal: Removal) -> Result<(), Failure> {
+        self.add_removal(removal).await
+    }
+
+    async fn add_closing(&self, closing: Closing) -> Result<(), Failure> {
+        self.add_closing(closing).await
+    }
+
+    async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
+        self.avoid_first_relays(peers).await
+    }
+
+    async fn watch(&self) -> Result<Watcher, Failure> {
+        self.watch().await
+    }
+
+    async fn describe_circle(&self) -> Result<Option<CircleStatus>, Failure> {
+        self.describe_circle().await
+    }
+
+    async fn request_receiver(&self, port: u16) -> Result<Requests, Failure> {
+        self.request_receiver(port).await
+    }
+
+    fn list_outdated_peers(&self) -> Vec<PeerId> {
+        self.list_outdated_peers()
+    }
+
+    fn deadline(&self) -> Duration {
+        self.deadline()
+    }
+
+    fn clock_ahead(&self) -> i64 {
+        self.clock_ahead()
+    }
+
+    fn relay_rate(&self) -> Option<u64> {
+        self.relay_rate()
+    }
+
+    fn find_last_batch(&self) -> Option<SystemTime> {
+        self.find_last_batch()
+    }
+
+    fn offer_row(&self, announcement: Announcement) -> Offer {
+        self.offer_row(announcement)
+    }
+
+    fn incoming(&self) -> Incoming {
+        self.incoming()
+    }
+
+    fn follow_rows(&self) -> Catalogue {
+        self.follow_rows()
+    }
+
+    fn resume_catalogue(&self, saved: &[u8]) -> Catalogue {
+        self.resume_catalogue(saved)
+    }
+
+    fn search_rows(
+        &self,
+        query: Vec<u8>,
+        limit: u16,
+        window: Duration,
+        matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
+    ) -> Lookup {
+        self.search_rows(query, limit, window, matches)
+    }
+
+    fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
+        self.lookup(query, limit, window, allow_weak)
+    }
+
+    fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
+        self.find(query, limit, fits)
+    }
+
+    async fn connect(&self, hit: &Hit, allow_weak: bool) -> Result<AnonymousStream, Failure> {
+        self.connect(hit, allow_weak).await
+    }
+
+    async fn connect_early(
+        &self,
+        hit: &Hit,
+        allow_weak: bool,
+        data: &[u8],
+    ) -> Result<(AnonymousStream, bool), Failure> {
+        self.connect_early(hit, allow_weak, data).await
+    }
+
+    fn directory(&self) -> Directory {
+        self.directory()
+    }
+
+    fn directory_answer(&self, ask: u64, rows: Vec<u64>) {
+        self.directory_answer(ask, rows);
     }
 }
 
@@ -202,16 +356,6 @@ impl MemoryBudgetExt for MemoryBudget {
     }
 }
 
-pub trait OfferExt {
-    fn linger(&self);
-}
-
-impl OfferExt for Offer {
-    fn linger(&self) {
-        self.linger();
-    }
-}
-
 pub trait SwarmConfigExt {
     fn for_host(self) -> Self;
 }
@@ -221,19 +365,3 @@ impl SwarmConfigExt for SwarmConfig {
         self.for_host()
     }
 }
-
-pub trait WatcherExt {
-    fn company(&self) -> Company;
-    fn has_too_few(&self) -> bool;
-}
-
-impl WatcherExt for Watcher {
-    fn company(&self) -> Company {
-        self.company()
-    }
-
-    fn has_too_few(&self) -> bool {
-        self.has_too_few()
-    }
-}
-pub use crate::gossip::author::derive_relay_seed;

@@ -30,7 +30,7 @@ pub mod protocol {
 #[cfg(feature = "swarm")]
 pub use budget::MemoryBudget;
 pub use neblo_protocol::interface::{
-    FIRST_USER_PORT, Failure, Limit, MAX_COPIES, MAX_PAYLOAD, MAX_PUBLICATION, Migration, Ownership, Passage,
+    FIRST_USER_PORT, Failure, Limit, MAX_COPIES, MAX_PAYLOAD, Migration, Ownership, Passage,
     Recipients, Regeneration, Role,
 };
 pub use neblo_protocol::{
@@ -38,6 +38,5 @@ pub use neblo_protocol::{
 };
 #[cfg(feature = "swarm")]
 pub use swarm::{
-    AnonymousStream, Ask, Behaviour, Clock, Delivery, Event, Handle, RangeChange, Responder, ResponseHandle, Service,
-    State, Transit,
+    Ask, Behaviour, Clock, Delivery, Event, Handle, RangeChange, Responder, ResponseHandle, State, Transit,
 };

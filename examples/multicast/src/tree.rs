@@ -23,7 +23,7 @@ const RECENT: usize = 64;
 const LONGEST: usize = 128;
 /// Ids that a node remembers, so that it delivers no message twice.
 const SEEN: usize = 4_096;
-/// Messages buffered for the program.
+/// Messages buffered for the program, and for the network.
 const WAITING: usize = 1_024;
 /// Most children of one node. Further joins travel on.
 const MAX_CHILDREN: usize = 256;
@@ -61,6 +61,8 @@ pub(crate) struct Tree {
     group: OverlayAddr,
     state: Mutex<State>,
     delivered: mpsc::Sender<Item>,
+    /// Leads to the task that sends, so that no handler waits. Each message has its port and its address.
+    outbox: mpsc::Sender<(u16, OverlayAddr, Vec<u8>)>,
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
@@ -83,7 +85,14 @@ impl Tree {
         renew_every: Duration,
     ) -> Result<(Arc<Self>, mpsc::Receiver<Item>)> {
         let (delivered, messages) = mpsc::channel(WAITING);
-        let tree = Arc::new(Self { group, state: Mutex::new(State { member, ..State::default() }), delivered });
+        let (outbox, mut unsent) = mpsc::channel(WAITING);
+        let direct = handle.clone().without_anonymity();
+        tokio::spawn(async move {
+            while let Some((port, to, payload)) = unsent.recv().await {
+                let _lost = direct.send(1, port, to, payload).await;
+            }
+        });
+        let tree = Arc::new(Self { group, state: Mutex::new(State { member, ..State::default() }), delivered, outbox });
         let this = tree.clone();
         let forwarder = move |node: &Handle, join: Transit| match this.take_child(node, &join.payload) {
             true => Passage::Suppress,
@@ -97,19 +106,19 @@ impl Tree {
         };
         handle.set_message_receiver(JOINS, receiver).await?;
         let this = tree.clone();
-        let receiver = move |node: &Handle, down: Delivery| {
+        let receiver = move |_: &Handle, down: Delivery| {
             let me = this.state().me;
             match serde_json::from_slice(&down.payload) {
-                Ok(item) if me == Some(down.to) => this.spread(node, item),
+                Ok(item) if me == Some(down.to) => this.spread(item),
                 // The sender meant a dead node, whose addresses this node owns now.
                 _ => {}
             }
         };
         handle.set_message_receiver(DOWN, receiver).await?;
         let this = tree.clone();
-        let receiver = move |node: &Handle, ask: Ask, responder: Responder| {
+        let receiver = move |_: &Handle, ask: Ask, responder: Responder| {
             let item = serde_json::from_slice(&ask.payload).ok();
-            responder.respond(item.map(|item| this.spread(node, item)).map(|()| Vec::new()));
+            responder.respond(item.map(|item| this.spread(item)).map(|()| Vec::new()));
         };
         handle.set_request_receiver(ROOT, receiver).await?;
         let (this, node) = (Arc::downgrade(&tree), handle.clone());
@@ -117,7 +126,7 @@ impl Tree {
             while let (Some(tree), Ok(me)) = (this.upgrade(), node.address().await) {
                 tree.state().me = me;
                 tree.state().children.retain(|_, renewed| node.clock().elapsed(*renewed) <= renew_every * MISSED);
-                tree.join(&node);
+                tree.join();
                 drop(tree);
                 node.clock().sleep(renew_every).await;
             }
@@ -130,12 +139,12 @@ impl Tree {
     }
 
     /// Joins the group or renews the membership, if this node is in the tree.
-    fn join(&self, node: &Handle) {
+    fn join(&self) {
         let state = self.state();
         if let Some(me) = state.me.filter(|_| state.member || !state.children.is_empty()) {
             let join = encode(&Join { child: me.to_bytes(), recent: state.recent.clone() });
             // The next renewal makes up for a lost join.
-            let _lost = node.clone().without_anonymity().try_send(1, JOINS, self.group, join);
+            let _lost = self.outbox.try_send((JOINS, self.group, join));
         }
     }
 
@@ -154,18 +163,18 @@ impl Tree {
         let missed: Vec<Item> = state.recent.iter().filter(|item| !recent.contains(item)).cloned().collect();
         drop(state);
         if is_new {
-            self.join(node);
+            self.join();
         }
         for item in missed.iter().rev() {
-            let _lost = node.clone().without_anonymity().try_send(1, DOWN, child, encode(item));
+            let _lost = self.outbox.try_send((DOWN, child, encode(item)));
         }
         // A new root learns from its children which messages the old one sent.
-        recent.into_iter().rev().for_each(|item| self.spread(node, item));
+        recent.into_iter().rev().for_each(|item| self.spread(item));
         true
     }
 
     /// Delivers a new message, and sends it to the children.
-    fn spread(&self, node: &Handle, item: Item) {
+    fn spread(&self, item: Item) {
         let mut state = self.state();
         if state.seen.contains(&item.id) || item.text.len() > LONGEST {
             return;
@@ -174,7 +183,7 @@ impl Tree {
         push(&mut state.recent, item.clone(), RECENT);
         for child in state.children.keys() {
             // The child's next renewal makes up for a lost message.
-            let _lost = node.clone().without_anonymity().try_send(1, DOWN, *child, encode(&item));
+            let _lost = self.outbox.try_send((DOWN, *child, encode(&item)));
         }
         if state.member {
             // A program that reads too slowly loses messages.

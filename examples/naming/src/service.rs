@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use futures::StreamExt;
 use neblo_behaviour::store::{self, MemoryBackend, Store};
-use neblo_behaviour::{Ask, Handle, OverlayAddr, Passage, Responder, Transit};
+use neblo_behaviour::{Handle, OverlayAddr, Passage, Transit};
 use serde::{Deserialize, Serialize};
 
 use crate::record::{FirstSigner, Record, address_of};
@@ -16,8 +15,6 @@ const STORE_PORT: u16 = 5001;
 const LOOKUP_PORT: u16 = 5000;
 /// A record must be registered again within this time.
 const LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Lookups that an owner answers at once.
-const MAX_ANSWERED: usize = 16;
 /// Most records in a forwarder's cache.
 const MAX_CACHED: usize = 1_000;
 
@@ -52,8 +49,7 @@ impl Service {
         let (store, running) = builder.start(handle).await?;
         tokio::spawn(running);
         let reader = store.clone();
-        let lookups = handle.request_receiver(LOOKUP_PORT).await?;
-        tokio::spawn(lookups.for_each_concurrent(MAX_ANSWERED, move |lookup| answer(reader.clone(), lookup)));
+        tokio::spawn(handle.answer(LOOKUP_PORT, move |name| answer(reader.clone(), name)).await?);
         cache_records(handle, time_to_live).await?;
         Ok(Self { handle: handle.clone(), store })
     }
@@ -87,9 +83,8 @@ async fn read(store: &Store, name: &[u8]) -> Result<Option<Found>> {
 }
 
 /// Answers a lookup from the store. After a refusal, the requester asks the store itself.
-async fn answer(store: Store, (ask, responder): (Ask, Responder)) {
-    let found = read(&store, &ask.payload).await.ok().flatten();
-    responder.respond(found.map(|found| bytes(&found)));
+async fn answer(store: Store, name: Vec<u8>) -> Option<Vec<u8>> {
+    Some(bytes(&read(&store, &name).await.ok()??))
 }
 
 /// Lets this node cache the records that it forwards, and answer lookups from that cache.

@@ -7,6 +7,7 @@ use bytesize::ByteSize;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, StreamExt};
 use libp2p::core::upgrade::Version;
 use libp2p::{Multiaddr, SwarmBuilder, noise, swarm::SwarmEvent, tcp, yamux};
+use neblo_behaviour::internal::{Announcement, HandleExt, IncomingStream};
 use neblo_behaviour::{Behaviour, Config, Handle};
 
 use crate::measured::median;
@@ -46,7 +47,15 @@ pub(crate) struct Figures {
 pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     let (nodes, size) = (start_nodes().await?, options.size.as_u64());
     let (server, client) = (&nodes[1], &nodes[2]);
-    tokio::spawn(server.serve("raw", answer).await?);
+    let accept = |incoming: IncomingStream| async move { anyhow::Ok(answer(incoming.accept().await?).await?) };
+    tokio::spawn(server.incoming().map(accept).for_each(async |answering| drop(tokio::spawn(answering))));
+    let _offer = server.offer_row(Announcement { secret: [7; 32], payload: b"raw".to_vec(), expiry_day: u32::MAX });
+    let mut rows = client.follow_rows();
+    while rows.list().is_empty() {
+        rows.next().await.context("the node has stopped")?;
+    }
+    let row = rows.list().remove(0);
+    client.ready().await?;
     let mut listener = server.listen("connection").await?;
     let address = listener.address().clone();
     tokio::spawn(async move {
@@ -57,7 +66,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     let (mut raw, mut connections) = (Vec::new(), Vec::new());
     for run in 1..=options.runs {
         eprintln!("run {run} of {}", options.runs);
-        raw.push(measure(Instant::now(), size, 1, async || Ok(client.open("raw").await?)).await?);
+        raw.push(measure(Instant::now(), size, 1, async || Ok(client.connect(&row, false).await?)).await?);
         let began = Instant::now();
         let connection = client.dial(&address).await?;
         connections.push(measure(began, size, REQUESTS, async || Ok(connection.open_stream().await?)).await?);

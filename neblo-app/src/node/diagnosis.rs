@@ -1,6 +1,7 @@
 //! Finds out what cuts a node off. Most often it is this computer or its network, and more nodes would not help then.
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::internal::address::{ip, is_circuit};
 use neblo_host::DialCause;
 use neblo_host::reachability::{Obstacle, Reached, Veto};

@@ -3,8 +3,8 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use neblo_behaviour::internal::WatcherExt;
-use neblo_behaviour::{Clock, Failure, swarm::Watcher};
+use neblo_behaviour::internal::Watcher;
+use neblo_behaviour::{Clock, Failure};
 use neblo_behaviour::{internal::layers::PauseRule, net};
 
 use crate::{

@@ -9,10 +9,8 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures::io::{AsyncRead, AsyncWrite};
-use neblo_behaviour::{
-    Clock,
-    swarm::{IncomingStream, PublicationId},
-};
+use neblo_behaviour::Clock;
+use neblo_behaviour::internal::{IncomingStream, PublicationId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
 

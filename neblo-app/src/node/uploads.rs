@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use neblo_behaviour::swarm::AnonymousStream;
+use neblo_behaviour::internal::AnonymousStream;
 use tokio::io::DuplexStream;
 use tokio_util::compat::Compat;
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use libp2p::PeerId;
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::{Behaviour, Config, Failure, Handle, OverlayAddr};
 use neblo_protocol::interface::Status;
 use rand::seq::IndexedRandom;

@@ -138,7 +138,7 @@ impl Host {
             meets: builder.ipfs.is_some(),
             ..SwarmState::default()
         };
-        let first_relays = saved.first_relays.clone();
+        swarm.behaviour_mut().neblo.prefer_relays(saved.first_relays.clone());
         let (guard, stopped) = watch_stop();
         let storage = HeldStorage::new(storage, &guard);
         let shared = Arc::new(Shared::new(state, saved, Arc::downgrade(&storage), builder.monitor, clock));
@@ -188,7 +188,7 @@ impl Host {
         let (task, leaving) = (swarm_task.abort_handle(), CancellationToken::new());
         let sockets = builder.uses_sockets.then_some(builder.udp_sockets);
         tokio::spawn(close_sockets_after(swarm_task, sockets, shared.clock.clone(), guard));
-        let host = Self(Arc::new(Inner {
+        Ok(Self(Arc::new(Inner {
             peer_id,
             handle,
             identity,
@@ -203,10 +203,7 @@ impl Host {
             task,
             leaving,
             stopped,
-        }));
-        // An error means that the node has stopped. Other calls report that.
-        let _stopped = host.handle().prefer_relays(first_relays).await;
-        Ok(host)
+        })))
     }
 
     /// Returns the node's identity.

@@ -76,7 +76,7 @@ impl Behaviour {
         let gossipsub = Gossipsub::new(authenticity, config).map_err(Failure::Invalid)?;
         let (exit, exit_events) = Exit::start(neblo, options)?;
         // The node keeps the catalogue from now on. A lookup would tell all leaders that a message is about to come.
-        drop(neblo.catalogue());
+        drop(neblo.follow_rows());
         let common = Arc::new(Common::new(neblo.clone(), settings));
         Ok(Self { gossipsub, common, exit, exit_events, empty_report: None, admitted: None })
     }

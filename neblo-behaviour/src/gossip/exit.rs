@@ -80,7 +80,7 @@ impl Exit {
             self.contact.as_ref().filter(|contact| self.is_on && contact.has_addresses() && !topics.is_empty());
         self.offer = contact.map(|contact| {
             let payload = row::encode(contact, topics.iter());
-            self.handle.offer(Announcement { secret: self.secret, payload, expiry_day: NO_EXPIRY })
+            self.handle.offer_row(Announcement { secret: self.secret, payload, expiry_day: NO_EXPIRY })
         });
     }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use data_encoding::BASE32_NOPAD;
+use data_encoding::{BASE32_NOPAD, HEXLOWER_PERMISSIVE};
 use libp2p_core::{Multiaddr, multiaddr::Protocol};
 
 use super::greeting::Password;
@@ -14,6 +14,8 @@ pub(super) const SUFFIX: &str = ".neblo";
 const CHECKSUM: usize = 4;
 /// Length of the longest address: 52 characters for the key, 32 for password and checksum, and the rest.
 const MAX_TEXT: usize = 52 + 1 + 32 + SUFFIX.len();
+/// Begins the link of a service of release 0.2.6: `neblo-service:<key, 64 hex digits>/<name>`.
+const SERVICE_SCHEME: &str = "neblo-service:";
 
 /// Leads to one [`Listener`](super::Listener). It holds the listener's key, so nobody else can answer for it.
 ///
@@ -51,6 +53,20 @@ impl Address {
     /// Creates the address of the publication with this key.
     pub(crate) fn new(key: [u8; 32], password: Option<Password>) -> Self {
         Self { key, password }
+    }
+
+    /// Creates the address of a publication with a description.
+    ///
+    /// Anybody can list a key beside another description. The password then differs, so that hit does not lead to the key's owner.
+    pub(super) fn for_description(key: [u8; 32], payload: &[u8]) -> Self {
+        Self::new(key, blake3::derive_key("neblo 1 description password", payload).first_chunk().copied())
+    }
+
+    /// Reads the link of a service. A listener with the same name has the same key.
+    fn from_service_link(link: &str) -> Option<Self> {
+        let (key, _name) = link.trim().strip_prefix(SERVICE_SCHEME)?.split_at_checked(64)?;
+        let key = HEXLOWER_PERMISSIVE.decode(key.as_bytes()).ok()?;
+        Some(Self::new(key.try_into().ok()?, None))
     }
 
     /// Returns the key of its publication.
@@ -99,6 +115,9 @@ impl FromStr for Address {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
+        if let Some(address) = Self::from_service_link(text) {
+            return Ok(address);
+        }
         let text = Some(text.trim()).filter(|text| text.len() <= MAX_TEXT).ok_or(AddressError)?.to_ascii_lowercase();
         let (key, rest) = text.strip_suffix(SUFFIX).and_then(|labels| labels.split_once('.')).ok_or(AddressError)?;
         let decode = |label: &str| BASE32_NOPAD.decode(label.to_ascii_uppercase().as_bytes()).map_err(|_| AddressError);
@@ -147,6 +166,13 @@ mod tests {
             assert_eq!(Address::try_from(&address.to_multiaddr().with(Protocol::P2pCircuit)), Err(AddressError));
             assert!(!format!("{address:?}").contains(&text[..8]), "addresses stay out of logs");
         }
+    }
+
+    #[test]
+    fn the_link_of_a_service_is_an_address() {
+        let link = format!("neblo-service:{}/phone book", "a7".repeat(32));
+        assert_eq!(link.parse(), Ok(Address::new([0xa7; 32], None)));
+        assert_eq!(link.replacen("a7", "7", 1).parse::<Address>(), Err(AddressError));
     }
 
     #[test]

@@ -29,20 +29,12 @@ const SEARCH_AFTER: Duration = Duration::from_millis(500);
 /// Pauses between attempts to resume. Each attempt may ask all leaders, and the other node may sleep.
 const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Duration::from_secs(8) };
 
-#[derive(Clone)]
-enum Target {
-    Name(String),
-    /// `query` finds a publication whose leader has no proof of its key.
-    Key {
-        key: [u8; 32],
-        query: Vec<u8>,
-    },
-}
-
 /// Opens one connection, and resumes it.
 pub struct Dialer {
     handle: Handle,
-    target: Target,
+    key: [u8; 32],
+    /// Finds a publication whose leader has no proof of its key.
+    query: Vec<u8>,
     password: Password,
 }
 
@@ -54,18 +46,12 @@ impl fmt::Debug for Dialer {
 
 impl Dialer {
     pub(crate) fn for_address(handle: Handle, address: &Address) -> Self {
-        let target = Target::Key { key: address.key(), query: address.tag() };
-        Self { handle, target, password: address.password() }
-    }
-
-    pub(crate) fn for_name(handle: Handle, name: &str) -> Self {
-        Self { handle, target: Target::Name(name.to_owned()), password: Password::default() }
+        Self::for_exposed_port(handle, address, address.tag())
     }
 
     /// Dials a port of `neblo expose`. `query` finds its publication.
     pub fn for_exposed_port(handle: Handle, address: &Address, query: Vec<u8>) -> Self {
-        let target = Target::Key { key: address.key(), query };
-        Self { handle, target, password: address.password() }
+        Self { handle, key: address.key(), query, password: address.password() }
     }
 
     /// Opens the connection, within the handle's deadline.
@@ -73,7 +59,7 @@ impl Dialer {
     /// # Errors
     ///
     /// The same as for [`Handle::dial`].
-    pub async fn dial(mut self) -> Result<Connection, Failure> {
+    pub async fn dial(self) -> Result<Connection, Failure> {
         self.wait_for_turn().await?;
         let handle = self.handle.clone();
         let (clock, began) = (handle.clock(), handle.clock().now());
@@ -99,10 +85,6 @@ impl Dialer {
             };
             match clock.timeout(time_left().min(ATTEMPT_TIMEOUT), greeting).await {
                 Ok(Ok(Message { token: Some(token), .. })) => {
-                    if matches!(self.target, Target::Name(_)) {
-                        // Another listener of that name must never see the token.
-                        self.target = Target::Key { key: hit.key, query: hit.payload.to_vec() };
-                    }
                     let key = hit.key;
                     let traffic_gate = Some(gate.clone()).filter(CallerGate::pauses_all_traffic);
                     let supply = |supply| self.supply_streams(supply, token, hit, traffic_gate).boxed();
@@ -119,21 +101,14 @@ impl Dialer {
     /// Keeps the pace that leaders allow. They would refuse a faster dial as if nobody listened.
     async fn wait_for_turn(&self) -> Result<(), Failure> {
         let shared = &self.handle.shared;
-        let key = match &self.target {
-            Target::Name(name) => name.as_bytes(),
-            Target::Key { key, .. } => key,
-        };
         let has_catalogue = shared.catalogue.lock().is_followed;
         let queue = if has_catalogue { &shared.queues.dials } else { &shared.queues.dials_with_lookup };
-        queue.start_in_turn(key, 1, self.handle.deadline).await.map(drop)
+        queue.start_in_turn(&self.key, 1, self.handle.deadline).await.map(drop)
     }
 
     /// Finds the listener, and opens a stream to it. Also returns whether it can resume connections.
     async fn search(&self, handle: &Handle) -> Result<(AnonymousStream, bool, Hit), Failure> {
-        match &self.target {
-            Target::Name(name) => handle.open_name_early(name, EARLY).await,
-            Target::Key { key, query } => handle.open_key_early(query.clone(), *key, EARLY).await,
-        }
+        handle.open_by_key(self.query.clone(), self.key, EARLY).await
     }
 
     /// Sends password and token, in one record.

@@ -7,7 +7,7 @@ use neblo_protocol::interface::{Announcement, Failure};
 use super::{Address, Connection, Dialer, ListenOptions, Listener, Listeners, Pause};
 use crate::swarm::Handle;
 use crate::swarm::crowd::PauseRule;
-use crate::swarm::handle::{NO_EXPIRY, check_name};
+use crate::swarm::handle::{NO_EXPIRY, Namespace, check_name};
 
 /// # Connections
 ///
@@ -47,28 +47,36 @@ impl Handle {
     /// Listens, and leaves it to the node to announce that as soon as it can.
     pub(super) fn listen_at_once(&self, name: &str, options: ListenOptions) -> Result<Listener, Failure> {
         let (listener, announcement) = self.bind_listener(name, options)?;
-        listener.keep_offer(self.offer(announcement));
+        listener.keep_offer(self.offer_row(announcement));
         Ok(listener)
     }
 
     fn bind_listener(&self, name: &str, options: ListenOptions) -> Result<(Listener, Announcement), Failure> {
-        let name = check_name(name)?.as_bytes();
-        let seed = self.derive_service_secret(&options.seed.unwrap_or(self.service_seed), name);
+        let payload = match &options.description {
+            Some(_) if options.is_unlisted => return Err(Failure::Invalid("a publication cannot be unlisted")),
+            Some(description) => Namespace::new(name)?.write_payload(description)?,
+            None => check_name(name)?.as_bytes().to_vec(),
+        };
+        let seed = self.derive_service_secret(&options.seed.unwrap_or(self.service_seed), &payload);
         let secret = match options.is_unlisted {
             true => blake3::derive_key("neblo 1 unlisted service key", &seed),
             false => seed,
         };
-        let mut announcement = Announcement { secret, payload: name.to_vec(), expiry_day: NO_EXPIRY };
-        let mut address = Address::new(announcement.key(), None);
+        let mut announcement = Announcement { secret, payload, expiry_day: NO_EXPIRY };
+        let key = announcement.key();
+        let mut address = match options.description {
+            Some(_) => Address::for_description(key, &announcement.payload),
+            None => Address::new(key, None),
+        };
         if options.is_unlisted {
             let password = blake3::derive_key("neblo 1 unlisted service password", &seed);
-            address = Address::new(announcement.key(), password.first_chunk().copied());
+            address = Address::new(key, password.first_chunk().copied());
             announcement.payload = address.tag();
         }
         Ok((Listener::bind(self, &announcement, address, options)?, announcement))
     }
 
-    /// Opens a connection to the listener with this address. Nobody else can answer for it.
+    /// Opens a connection to the listener with this address, or to the publisher of a [`Hit`](super::Hit). Nobody else can answer for it.
     ///
     /// The call waits until this node is [`ready`](Self::ready), and retries when a path breaks.
     ///
@@ -78,20 +86,11 @@ impl Handle {
     ///
     /// - [`NotFound`](Failure::NotFound): nobody listens there, or that node is off. A ready node says so within 30 s.
     /// - [`StreamRefused`](Failure::StreamRefused) with [`Full`](crate::swarm::Refusal::Full): the listener or a relay has no room.
-    /// - All failures of [`open`](Self::open).
+    /// - [`StreamRefused`](Failure::StreamRefused) with [`Unreachable`](crate::swarm::Refusal::Unreachable): it does not answer, or the
+    ///   hit is forged.
+    /// - All failures of [`ready`](Self::ready), if no attempt succeeds before the deadline.
     pub async fn dial(&self, address: &Address) -> Result<Connection, Failure> {
         Dialer::for_address(self.clone(), address).dial().await
-    }
-
-    /// Opens a connection to a listener with this name. **Anybody may listen under any name,** so prefer [`dial`](Self::dial).
-    ///
-    /// It starts the [catalogue](Self::catalogue), and finds the name there. No leader gets it, unless [you allow that](Self::with_asking_leaders).
-    ///
-    /// # Errors
-    ///
-    /// The same as for [`dial`](Self::dial).
-    pub async fn dial_name(&self, name: &str) -> Result<Connection, Failure> {
-        Dialer::for_name(self.clone(), name).dial().await
     }
 
     /// Watches all listeners of a name: first those that are listed now, and then each change. Watching sends no name to anybody.
@@ -111,7 +110,7 @@ impl Handle {
         if !self.shared.has_catalogue {
             return Err(Failure::NoCatalogue);
         }
-        Ok(Listeners::new(name, self.catalogue()))
+        Ok(Listeners::new(name, self.follow_rows()))
     }
 
     /// Returns a handle whose connections wait this long for another path when theirs is cut. The default is 15 minutes.

@@ -32,6 +32,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 pub struct ListenOptions {
     pub(crate) is_unlisted: bool,
     pub(crate) seed: Option<[u8; 32]>,
+    pub(super) description: Option<String>,
     max_connections: u16,
     pause: PauseRule,
     pub(super) returns_at_once: bool,
@@ -42,6 +43,7 @@ impl Default for ListenOptions {
         Self {
             is_unlisted: false,
             seed: None,
+            description: None,
             max_connections: MAX_CONNECTIONS,
             pause: PauseRule::default(),
             returns_at_once: false,
@@ -79,6 +81,13 @@ impl ListenOptions {
         Self { is_unlisted: true, ..self }
     }
 
+    /// Makes the listener a publication, as [`Handle::offer`] does. A [search](Handle::search) then finds it by this description, and
+    /// [`Handle::watch_listeners`] does not list it. It cannot also be [unlisted](Self::unlisted).
+    #[must_use]
+    pub fn with_description(self, description: impl Into<String>) -> Self {
+        Self { description: Some(description.into()), ..self }
+    }
+
     /// Derives the address from the name and this secret, and not from the node's identity.
     ///
     /// With a saved secret, the address moves to another node. With a random one, it is new.
@@ -97,10 +106,11 @@ impl ListenOptions {
     }
 }
 
-/// Accepts anonymous connections. [`Handle::listen`] returns it.
+/// Accepts anonymous connections. [`Handle::listen`] and [`Handle::offer`] return it.
 ///
 /// Dropping it refuses new callers. Its connections go on. A circle lists its name for another week or two, so that the catalogue does not
-/// show who has just restarted. **But a member who keeps dialling sees when it goes off,** and sees who has left then.
+/// show who has just restarted. [`withdraw`](Self::withdraw) removes it at once. **A member who keeps dialling sees when it
+/// goes off,** and sees who has left then.
 ///
 /// To serve in the open, listen through a handle [without anonymity](Handle::without_anonymity).
 pub struct Listener {
@@ -132,7 +142,7 @@ impl Listener {
     ///
     /// # Errors
     ///
-    /// The same as for [`Handle::incoming_to`].
+    /// [`Invalid`](Failure::Invalid): this node serves that already.
     pub(crate) fn for_exposed_port(
         handle: &Handle,
         announcement: &Announcement,
@@ -170,6 +180,21 @@ impl Listener {
     /// Only [`Closed`](Failure::Closed).
     pub async fn ready(&self) -> Result<(), Failure> {
         self.port.wait_until_reachable().await
+    }
+
+    /// Stops listening, and returns once the leader has removed the name or the publication. All members see that moment.
+    ///
+    /// Open connections go on, but find no new path when theirs breaks. To remove what an earlier run has left, offer it again first.
+    ///
+    /// # Errors
+    ///
+    /// - [`StillListed`](Failure::StillListed): no leader has confirmed it before the handle's deadline. The node goes on trying while it
+    ///   runs, and [`shutdown`](Handle::shutdown) waits for that.
+    /// - All failures of [`Handle::ready`], if the listener [pauses](Pause) until the deadline. It stays listed then.
+    pub async fn withdraw(self) -> Result<(), Failure> {
+        let Self { port, backlog, streams } = self;
+        drop((backlog, streams));
+        port.withdraw().await
     }
 
     /// Returns the number of its connections, with those that wait for a path or for `accept`.

@@ -1,15 +1,15 @@
 //! Watches the catalogue for the listeners of one name.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use futures::{Stream, StreamExt};
-use neblo_protocol::address::OverlayAddr;
+use futures::Stream;
+use neblo_protocol::interface::Hit;
 
 use super::Address;
-use crate::swarm::{Catalogue, CatalogueEvent};
+use super::listing::{Change, Listing};
+use crate::swarm::Catalogue;
 
 /// A change among the listeners of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,62 +25,33 @@ pub enum ListenerEvent {
 #[must_use = "a stream does nothing unless it is polled"]
 pub struct Listeners {
     name: String,
-    catalogue: Catalogue,
-    /// The key in each row of that name.
-    rows: BTreeMap<(OverlayAddr, u64), [u8; 32]>,
-    /// The rows of each key. A listener that has moved has two.
-    counts: BTreeMap<[u8; 32], usize>,
-    /// One change of the catalogue causes two at most.
-    events: VecDeque<ListenerEvent>,
+    listing: Listing<Address>,
 }
 
 impl Listeners {
     pub(super) fn new(name: &str, catalogue: Catalogue) -> Self {
-        Self {
-            name: name.to_owned(),
-            catalogue,
-            rows: BTreeMap::new(),
-            counts: BTreeMap::new(),
-            events: VecDeque::new(),
-        }
-    }
-
-    fn set_row(&mut self, row: (OverlayAddr, u64), key: Option<[u8; 32]>) {
-        let before = self.rows.remove(&row);
-        if let Some(key) = key {
-            self.rows.insert(row, key);
-            if *self.counts.entry(key).and_modify(|count| *count += 1).or_insert(1) == 1 {
-                self.events.push_back(ListenerEvent::Added(Address::new(key, None)));
-            }
-        }
-        if let Some(key) = before
-            && *self.counts.entry(key).and_modify(|count| *count -= 1).or_default() == 0
-        {
-            self.counts.remove(&key);
-            self.events.push_back(ListenerEvent::Removed(Address::new(key, None)));
-        }
+        Self { name: name.to_owned(), listing: Listing::new(catalogue) }
     }
 }
 
 impl Stream for Listeners {
     type Item = ListenerEvent;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<ListenerEvent>> {
-        while self.events.is_empty() {
-            match ready!(self.catalogue.poll_next_unpin(cx)) {
-                Some(CatalogueEvent::Added(hit) | CatalogueEvent::Changed(hit)) => {
-                    let key = (*hit.payload == *self.name.as_bytes()).then_some(hit.key);
-                    self.set_row((hit.subgroup, hit.registration), key);
-                }
-                Some(CatalogueEvent::Removed { subgroup, registration }) => {
-                    self.set_row((subgroup, registration), None)
-                }
-                Some(CatalogueEvent::State(_)) => {}
-                None => break,
-            }
-        }
-        Poll::Ready(self.events.pop_front())
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<ListenerEvent>> {
+        let Self { name, listing } = self.get_mut();
+        let change = ready!(listing.poll_change(cx, |row| read_address(row, name)));
+        Poll::Ready(change.map(|change| match change {
+            Change::Added(address) => ListenerEvent::Added(address),
+            Change::Removed(address) => ListenerEvent::Removed(address),
+        }))
     }
+}
+
+fn read_address(row: &Hit, name: &str) -> Option<Address> {
+    if *row.payload != *name.as_bytes() {
+        return None;
+    }
+    Some(Address::new(row.key, None))
 }
 
 impl fmt::Debug for Listeners {

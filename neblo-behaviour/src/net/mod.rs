@@ -1,4 +1,4 @@
-//! Anonymous connections: listen, dial, and open streams from either end.
+//! Anonymous connections: listen or [publish](crate::Handle::offer), dial, and open streams from either end.
 //!
 //! Neither end sees the other's address. A connection outlives the loss of any relay or leader, and a change of network. No byte is lost
 //! or doubled.
@@ -51,6 +51,11 @@
 //!
 //! `dialer` and `port` are the two ends. They bring a new anonymous stream when one is cut.
 
+// rustdoc lists the methods of `Handle` in the order of these two.
+mod search;
+
+mod handle;
+
 mod address;
 #[cfg(feature = "axum")]
 mod axum;
@@ -62,9 +67,10 @@ mod dialer;
 pub mod discovery;
 mod driver;
 mod greeting;
-mod handle;
+mod hit;
 mod listener;
 mod listeners;
+mod listing;
 mod pause;
 mod port;
 mod resumable;
@@ -80,12 +86,14 @@ pub use self::address::{Address, AddressError};
 pub use self::connection::Connection;
 #[cfg(feature = "hyper")]
 pub use self::connector::Connector;
+pub use self::hit::{Hit, HitEvent, Hits};
 pub use self::listener::{ListenOptions, Listener};
 pub use self::listeners::{ListenerEvent, Listeners};
 pub use self::stats::ConnectionStats;
 pub use self::stream::Stream;
 pub use self::transport::Transport;
 pub use crate::swarm::crowd::Pause;
+pub use crate::swarm::handle::MAX_DESCRIPTION;
 
 pub(crate) use self::dialer::Dialer;
 

@@ -1,8 +1,11 @@
 //! Keeps a listener from answering, and a caller from calling, while too few people are online (design D18).
 
+use std::pin::pin;
+use std::sync::Arc;
+
 use futures::future::{Either, select};
 use neblo_protocol::interface::Failure;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::swarm::{
     Handle, Watcher,
@@ -37,24 +40,31 @@ impl Policy {
 #[derive(Debug)]
 pub(super) struct PauseWatch {
     watcher: Watcher,
+    crowd_changes: Arc<Notify>,
     policy: watch::Receiver<Policy>,
+    last_decision: Option<(Pause, Failure)>,
 }
 
 impl PauseWatch {
-    pub(super) fn new(watcher: Watcher, policy: watch::Receiver<Policy>) -> Self {
-        Self { watcher, policy }
+    pub(super) fn new(handle: &Handle, watcher: Watcher, policy: watch::Receiver<Policy>) -> Self {
+        Self { watcher, crowd_changes: handle.shared.crowd_changes.clone(), policy, last_decision: None }
     }
 
     /// Returns what must pause now, and why.
     pub(super) fn decide(&mut self) -> Option<(Pause, Failure)> {
         let policy = self.policy.borrow_and_update();
-        self.watcher.inspect_crowd(|crowd| policy.decide(crowd))
+        self.last_decision = self.watcher.inspect_crowd(|crowd| policy.decide(crowd));
+        self.last_decision.clone()
     }
 
-    /// Waits for a change of the node, or a notification of the policy. Returns false if the node or the listener's port has gone.
+    /// Waits for a change of the crowd, or a notification of the policy. Returns false if the listener's port has gone.
     pub(super) async fn wait_for_change(&mut self) -> bool {
-        match select(Box::pin(self.watcher.changed()), Box::pin(self.policy.changed())).await {
-            Either::Left((changed, _)) => changed.is_ok(),
+        let crowd_changed = self.crowd_changes.notified();
+        if self.watcher.inspect_crowd(|crowd| self.policy.borrow().decide(crowd)) != self.last_decision {
+            return true;
+        }
+        match select(pin!(crowd_changed), pin!(self.policy.changed())).await {
+            Either::Left(_) => true,
             Either::Right((changed, _)) => changed.is_ok(),
         }
     }

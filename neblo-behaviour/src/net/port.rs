@@ -119,7 +119,6 @@ impl Port {
         policy: Policy,
     ) -> Result<Arc<Self>, Failure> {
         let (mut ports, id) = (handle.shared.ports.lock(), announcement.id());
-        ports.retain(|_, port| port.strong_count() > 0);
         let port = match ports.get(&id).and_then(|port| port.upgrade()?.downcast::<Self>().ok()) {
             Some(port) => port,
             None => {
@@ -143,6 +142,8 @@ impl Port {
                 port
             }
         };
+        // Dropping a port takes this lock.
+        drop(ports);
         let mut state = port.state.lock();
         if state.backlog.as_ref().is_some_and(|backlog| !backlog.is_closed()) {
             return Err(Failure::Invalid("this node serves that already"));
@@ -168,6 +169,13 @@ impl Port {
             // The port owns the sender.
             let _is_open = paused.changed().await;
         }
+    }
+
+    /// Removes the row. Only a node that serves it can, so this waits for the end of a pause.
+    pub(super) async fn withdraw(&self) -> Result<(), Failure> {
+        self.handle.wait_until_deadline(self.wait_until_reachable()).await?;
+        let offer = self.state.lock().offer.take().ok_or(Failure::Closed)?;
+        offer.withdraw().await
     }
 
     /// Pauses or goes on. Returns the streams to cut.
@@ -298,13 +306,14 @@ impl Drop for Port {
         drop(self.state.get_mut().offer.take());
         self.handle.suspend_offer(&self.announcement, self.id, None);
         self.handle.set_has_listener(self.id, false);
+        self.handle.shared.ports.lock().remove(&self.id);
     }
 }
 
 /// Lets a port pause while too few are online, until it is dropped or the node shuts down.
 async fn follow_pauses(port: Weak<Port>, handle: Handle, policy: watch::Receiver<Policy>) {
     let Some(watcher) = handle.watch_once_polled().await else { return };
-    let mut pauses = PauseWatch::new(watcher, policy);
+    let mut pauses = PauseWatch::new(&handle, watcher, policy);
     loop {
         let pause = pauses.decide();
         for supply in port.upgrade().map(|port| port.apply_pause(pause)).unwrap_or_default() {

@@ -8,7 +8,7 @@ use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
 use tokio::sync::Notify;
 
-/// A change of the [`Catalogue`](super::Catalogue).
+/// A change of the `Catalogue`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CatalogueEvent {
@@ -42,6 +42,9 @@ struct Listener {
 /// A copy of the rows. It shares their payloads with the node.
 #[derive(Debug, Default)]
 pub(crate) struct CatalogueCopy {
+    /// Whether the node loads it.
+    pub(crate) is_started: bool,
+    /// Whether the program uses it.
     pub(crate) is_followed: bool,
     pub(crate) state: CatalogueState,
     /// Whether its first load has ended.
@@ -91,6 +94,11 @@ impl CatalogueCopy {
             (false, true) => Some(Ok(())),
             (false, false) => None,
         }
+    }
+
+    /// Returns the same, but `None` also while the catalogue catches up after an absence.
+    pub(crate) fn find_present_load(&self) -> Option<Result<(), Failure>> {
+        self.find_first_load().filter(|loaded| loaded.is_err() || self.find_search_state() != CatalogueState::Loading)
     }
 
     pub(crate) fn set_state(&mut self, state: CatalogueState) {

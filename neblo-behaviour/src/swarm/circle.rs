@@ -18,15 +18,15 @@
 //! ```
 //!
 //! Each node keeps its chain, and the bytes of [`Event::CircleMemory`](super::Event::CircleMemory), for its next start.
-//! [`Handle::remove_code`](super::Handle::remove_code) takes an invitation back, and [`sign_closing`] ends it for newcomers only.
+//! [`remove_code`] takes an invitation back. The crate `neblo-host` also closes invitations that have been used.
 
 use libp2p_identity::Keypair;
+use neblo_protocol::interface::Failure;
 use neblo_protocol::seal::Keys;
 
+use super::Handle;
 use super::keys::SwarmKeys;
-pub use neblo_protocol::circle::{
-    Chain, Circle, CircleStatus, Closing, CodeKey, Invite, KnownCode, KnownNode, MAX_STEPS, Removal,
-};
+pub use neblo_protocol::circle::{Chain, Circle, CircleStatus, CodeKey, Invite, KnownCode, KnownNode, MAX_STEPS};
 
 /// Founds a circle. Returns the founder's chain.
 pub fn found(identity: &Keypair) -> Chain {
@@ -67,16 +67,26 @@ pub fn admits(identity: &Keypair, circle: &Circle, chain: &Chain) -> bool {
     circle.admits(&SwarmKeys::new(identity.clone()), identity.public().to_peer_id(), chain)
 }
 
-/// Takes back a code below the member at the end of `chain`, whose key this is. See [`Handle::add_removal`](super::Handle::add_removal).
-pub fn sign_removal(key: &Keypair, chain: &Chain, code: CodeKey) -> Removal {
-    Removal { by: chain.clone(), code, signature: Default::default() }.sign(&SwarmKeys::new(key.clone()))
+/// Returns who belongs to a running node's circle, or `None` in an open network.
+///
+/// # Errors
+///
+/// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
+pub async fn describe(neblo: &Handle) -> Result<Option<CircleStatus>, Failure> {
+    neblo.describe_circle().await
 }
 
-/// Closes a code that the member at the end of `chain` has made with this key. See [`Handle::add_closing`](super::Handle::add_closing).
+/// Takes back a code that this node has made, or one that came from those whom it has invited.
 ///
-/// The identities `members` stay, and so do all whom a member has seen by the time `unix`, in seconds since 1970.
-pub fn sign_closing(key: &Keypair, chain: &Chain, code: CodeKey, members: &[Vec<u8>], unix: u64) -> Closing {
-    Closing::sign(&SwarmKeys::new(key.clone()), chain, code, members, unix)
+/// All nodes that came through the code are removed. Members that are away learn it from any other when they return.
+///
+/// # Errors
+///
+/// - [`Invalid`](Failure::Invalid): the network is open, or this node's person has taken back too many codes.
+/// - [`Closed`](Failure::Closed): the node has stopped.
+/// - [`NotPolled`](Failure::NotPolled): no task polls the swarm.
+pub async fn remove_code(neblo: &Handle, code: CodeKey) -> Result<(), Failure> {
+    neblo.remove_code(code).await
 }
 
 fn derive_code_keys(seed: [u8; 16]) -> Option<SwarmKeys> {

@@ -3,7 +3,7 @@
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
 use neblo_protocol::address::{AddrRange, OverlayAddr};
-use neblo_protocol::interface::{Failure, Hit, PublicationId, Purpose};
+use neblo_protocol::interface::{Failure, Hit, Purpose};
 
 use super::behaviour::{BanCost, Mode};
 
@@ -49,15 +49,13 @@ pub enum Event {
     PathReady(Purpose),
     /// An anonymous path broke. The node sets up a new one.
     PathLost(Purpose),
-    /// A leader has stored this publication. Others can find it until the publishing path breaks.
-    Held(PublicationId),
     /// A peer that the node can join through after a restart.
     Known {
         peer: PeerId,
         /// Its transport addresses, without `/p2p`.
         addresses: Vec<Multiaddr>,
     },
-    /// The first relays in use, each with its subgroup. Pass them to [`Handle::prefer_relays`](super::Handle::prefer_relays) after a
+    /// The first relays in use, each with its subgroup. Pass them to [`Behaviour::prefer_relays`](super::Behaviour::prefer_relays) after a
     /// restart. Keep the whole list and its order: the last entry may repeat a relay, to record how it was drawn.
     FirstRelays(Vec<(OverlayAddr, PeerId)>),
     /// The friends or removals of the node's circle have changed. Pass these bytes to [`Circle::new`](super::circle::Circle::new) after a
@@ -87,7 +85,7 @@ pub enum Event {
     Banned { peer: PeerId, cost: BanCost },
 }
 
-/// An event of a [`Lookup`](super::Lookup).
+/// An event of a `Lookup`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum LookupEvent {

@@ -34,19 +34,19 @@ pub(crate) mod address;
 pub(crate) mod address_policy;
 mod behaviour;
 mod callbacks;
-mod catalogue;
+pub(crate) mod catalogue;
 pub mod circle;
 pub mod clock;
 mod connection;
 mod counters;
 pub(crate) mod crowd;
-mod event;
+pub(crate) mod event;
 pub(crate) mod handle;
 pub(crate) mod keys;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod multicast;
-mod offers;
+pub(crate) mod offers;
 pub(crate) mod open_connections;
 mod outdated_peers;
 pub(crate) mod posts;
@@ -56,7 +56,7 @@ mod queues;
 mod quic;
 mod rate_limit;
 pub(crate) mod shared;
-mod stream;
+pub(crate) mod stream;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -66,20 +66,18 @@ pub use callbacks::{
     Ask, Delivery, Forwarder, MessageReceiver, MigrationHandler, RangeChange, RegenerationHandler, RequestReceiver,
     Responder, Transit,
 };
-pub use catalogue::CatalogueEvent;
+pub(crate) use catalogue::CatalogueEvent;
 pub use clock::Clock;
-pub use event::{Event, LookupEvent};
-pub use handle::{
-    Catalogue, Directory, DirectoryEvent, ExactIndex, Finder, Found, Handle, Incoming, IncomingStream, Lookup,
-    Messages, Offer, Race, Requests, ResponseHandle, Service, Snapshot, State, States, Watcher,
-};
+pub use event::Event;
+pub(crate) use event::LookupEvent;
+pub(crate) use handle::{Catalogue, Incoming, IncomingStream, Offer, Watcher};
+pub use handle::{Handle, ResponseHandle, State, States};
 #[cfg(feature = "metrics")]
 pub use metrics::Metrics;
 pub use neblo_protocol::interface::{
-    Announcement, CatalogueState, Details, Hit, Migration, Need, Obstacle, Ownership, Passage, Passing, PublicationId,
-    Purpose, Recipients, Refusal, Regeneration, Role, ShelfRow, Status,
+    Details, Migration, Need, Obstacle, Ownership, Passage, Passing, Purpose, Recipients, Refusal, Regeneration, Role,
+    Status,
 };
-pub use offers::OfferState;
 pub use quic::QuicWindows;
+pub(crate) use stream::AnonymousStream;
 pub(crate) use stream::session::count_padding;
-pub use stream::{AnonymousStream, MAX_EARLY_DATA};

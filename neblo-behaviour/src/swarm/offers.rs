@@ -3,7 +3,7 @@
 //! Once a leader has stored a publication, the node renews it by itself, also over other paths and leaders. It pauses while too few people
 //! are online, because a renewal or an answer would then name its publisher.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ const PAUSE: Backoff = Backoff { first: Duration::from_millis(250), longest: Dur
 /// Pauses after a leader has refused. It may have no room for thousands of publications, and each try loads three relays.
 const PAUSE_IF_REFUSED: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(120) };
 
-/// The state of an [`Offer`](super::Offer).
+/// The state of an `Offer`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OfferState {
@@ -44,7 +44,7 @@ pub(super) enum Anonymity {
 }
 
 impl Anonymity {
-    pub(super) fn to_announce(&self, token: Token, announcement: Announcement, company: &Company) -> Command<PeerId> {
+    fn to_announce(&self, token: Token, announcement: Announcement, company: &Company) -> Command<PeerId> {
         match self {
             Self::None => Command::AnnounceOpenly { token, announcement },
             Self::Hidden(trust) => Command::Announce { token, announcement, allow_weak: trust.holds(company) },
@@ -65,13 +65,6 @@ impl Anonymity {
             (Self::Hidden(Trust::Nobody | Trust::Named(_)), Self::Hidden(Trust::Named(_) | Trust::Everybody))
         )
     }
-}
-
-/// A publication that a program has announced by itself.
-#[derive(Debug)]
-struct Announced {
-    anonymity: Anonymity,
-    is_paused: bool,
 }
 
 /// A publication that a program wants to be announced.
@@ -139,7 +132,6 @@ pub(super) struct Offers {
     suspended: HashMap<PublicationId, Failure>,
     /// The publications of listeners, which decide for themselves when to pause.
     with_listener: HashSet<PublicationId>,
-    announced: BTreeMap<PublicationId, Announced>,
     /// The people at the last review.
     crowd: Crowd,
     /// The offers that a leader has stored since then.
@@ -205,17 +197,7 @@ impl Offers {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.wanted_offers.is_empty() && self.announced.is_empty()
-    }
-
-    /// Lets a publication pause that is no offer.
-    pub(super) fn add_announced(&mut self, id: PublicationId, anonymity: Anonymity) {
-        self.announced.insert(id, Announced { anonymity, is_paused: false });
-        self.review_announced();
-    }
-
-    pub(super) fn remove_announced(&mut self, id: PublicationId) {
-        self.announced.remove(&id);
+        self.wanted_offers.is_empty()
     }
 
     pub(super) fn set_has_listener(&mut self, id: PublicationId, has_listener: bool) {
@@ -256,18 +238,6 @@ impl Offers {
         // The order of a hash map would keep a test's seed from repeating.
         let ids: BTreeSet<_> = self.wanted_offers.keys().copied().collect();
         ids.into_iter().for_each(|id| self.review_offer(id));
-        self.review_announced();
-    }
-
-    fn review_announced(&mut self) {
-        for (&publication, announced) in &mut self.announced {
-            let must_pause = announced.anonymity.find_pause_reason(&self.crowd).is_some();
-            match (std::mem::replace(&mut announced.is_paused, must_pause), must_pause) {
-                (false, true) => self.commands.push(Command::Pause { publication }),
-                (true, false) => self.commands.push(Command::Resume { publication }),
-                _ => {}
-            }
-        }
     }
 
     /// An offer that no leader has stored yet needs no `Resume`. It goes on trying, and fails while the people are too few.

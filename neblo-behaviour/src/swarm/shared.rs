@@ -99,6 +99,8 @@ pub(crate) struct Shared {
     pub(super) offers: Mutex<Offers>,
     /// It is up to date while anybody watches the node, or offers something.
     pub(crate) crowd: Mutex<Crowd>,
+    /// Wakes the listeners when the crowd changes. They may be thousands, so no other change of the node does.
+    pub(crate) crowd_changes: Arc<Notify>,
     pub(super) outdated_peers: Mutex<OutdatedPeers>,
     /// Takes the calls to this node's exit.
     pub(super) exit_service: Mutex<Option<futures::channel::mpsc::Sender<super::handle::ExitEvent>>>,
@@ -145,6 +147,7 @@ impl Shared {
             migrating: Mutex::default(),
             offers: Offers::new(config.clock.clone()).into(),
             crowd: Mutex::default(),
+            crowd_changes: Arc::default(),
             waker: AtomicWaker::new(),
             notes: Mutex::new(Some(Notes::default())),
             last_number: AtomicU64::new(0),

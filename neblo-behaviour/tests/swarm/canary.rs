@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::Transport;
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, SubstreamBox};
-use neblo_behaviour::swarm::DirectoryEvent;
+use neblo_behaviour::internal::{DirectoryEvent, HandleExt};
 use neblo_protocol::interface::Announcement;
 
 use super::search::{find, members_with_paths};
@@ -158,7 +158,7 @@ fn no_relay_reads_name_query_or_content() {
         let mut led = leaders(&hosts).await;
 
         let announcement = Announcement { secret: [9; 32], payload: NAME.to_vec(), expiry_day: 40_000 };
-        hosts[publisher].announce(announcement, true).await.unwrap();
+        let _offer = announce(&hosts[publisher], announcement, true).await.unwrap();
         let mut hits = Vec::new();
         eventually(&net, async || {
             hits = find(&hosts[requester], QUERY).await;

@@ -12,10 +12,13 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::net::{Address, Connection, ListenOptions, Listener, Stream};
 use neblo_behaviour::swarm::Refusal;
 use neblo_behaviour::{Failure, Handle};
 use neblo_testing::{Node, Testnet, run};
+
+use crate::open_raw;
 
 const SECOND: Duration = Duration::from_secs(1);
 const FULL: Failure = Failure::StreamRefused(Refusal::Full);

@@ -124,14 +124,14 @@ fn forwarders_change_suppress_and_answer_messages() {
         .await;
 
         // One handler changes messages in transit. Another receives them and sends a reply.
-        let mut arrived = hosts[0].handle().message_receiver(PORT).await.unwrap();
+        let mut arrived = receive_messages(hosts[0].handle(), PORT).await;
         let home = address(&hosts[0]).await;
         for host in &hosts[1..] {
             let forward = |_: &Handle, transit: Transit| Passage::Forward([&transit.payload[..], b"!"].concat());
             host.handle().set_message_forwarder(PORT, forward).await.unwrap();
             let reply = move |handle: &Handle, delivery: Delivery| {
                 let text = [&b"re: "[..], &delivery.payload].concat();
-                handle.try_send(1, PORT, home, text).unwrap();
+                futures::executor::block_on(handle.send(1, PORT, home, text)).unwrap();
             };
             host.handle().set_message_receiver(PORT, reply).await.unwrap();
         }
@@ -237,21 +237,22 @@ fn reserved_ports_and_full_queues_are_errors() {
             assert!(matches!(set, Err(Failure::Invalid(_))));
             let set = host.handle().set_message_forwarder(port, |_: &Handle, _| Passage::Suppress).await;
             assert!(matches!(set, Err(Failure::Invalid(_))));
-            assert!(matches!(host.handle().message_receiver(port).await.map(drop), Err(Failure::Invalid(_))));
+            assert!(matches!(
+                host.handle().answer(port, async |it| Some(it)).await.map(drop),
+                Err(Failure::Invalid(_))
+            ));
         }
         // Nobody polls this behaviour, so its queue only fills.
         let key = libp2p::identity::Keypair::generate_ed25519();
-        let behaviour = Behaviour::new(&key, Config::default());
+        let mut behaviour = Behaviour::new(&key, Config::default());
         let handle = behaviour.handle();
-        let to = OverlayAddr(1);
         for _ in 0..256 {
-            handle.try_send(1, PORT, to, vec![]).unwrap();
+            behaviour.subscribe(vec![]).unwrap();
         }
-        let refusal = handle.try_send(1, PORT, to, vec![]).unwrap_err();
+        let refusal = behaviour.subscribe(vec![]).unwrap_err();
         assert!(refusal.to_string().starts_with("at most 256 calls"), "{refusal}");
-        assert_eq!(handle.try_request(1, PORT, to, vec![], WAIT).map(drop), Err(refusal));
         drop(behaviour);
-        assert_eq!(handle.try_send(1, PORT, to, vec![]), Err(Failure::Closed));
+        assert_eq!(handle.send(1, PORT, OverlayAddr(1), vec![]).await, Err(Failure::Closed));
     });
 }
 

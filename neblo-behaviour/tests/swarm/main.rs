@@ -6,6 +6,7 @@ mod connections;
 mod handlers;
 mod messaging;
 mod paper;
+mod publications;
 mod quic;
 mod search;
 mod services;
@@ -15,7 +16,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm};
-use neblo_behaviour::{Behaviour, Config, Failure, Handle, OverlayAddr};
+use neblo_behaviour::internal::{Announcement, AnonymousStream, HandleExt, Offer};
+use neblo_behaviour::{Behaviour, Config, Delivery, Failure, Handle, OverlayAddr};
 use neblo_testing::{Node, Testnet, run};
 
 /// A proof of work that is quick to find. By default, each takes 0.3 s of processor time.
@@ -47,6 +49,36 @@ async fn join_swarms(swarms: Vec<Swarm<Behaviour>>) -> Vec<Handle> {
         wait_on_clock_of(handle, async || handle.status().await.unwrap().successors == 8.min(handles.len() - 1)).await;
     }
     handles
+}
+
+/// Offers a row in `neblo`'s way, and waits until a leader has it.
+async fn announce(handle: &Handle, announcement: Announcement, allow_weak: bool) -> Result<Offer, Failure> {
+    let offer = handle.clone().with_weak_anonymity(allow_weak).offer_row(announcement);
+    offer.wait_until_held(MINUTE).await.map(|()| offer)
+}
+
+/// Opens single anonymous streams, as the transfers of `neblo` do. Returns the row that they lead to, and both ends of each.
+async fn open_raw(server: &Handle, caller: &Handle, count: usize) -> (Offer, Vec<[AnonymousStream; 2]>) {
+    let mut incoming = server.incoming();
+    let announcement = Announcement { secret: [9; 32], payload: b"raw".to_vec(), expiry_day: u32::MAX };
+    let offer = announce(server, announcement, false).await.unwrap();
+    caller.ready().await.unwrap();
+    let hits = search::find(caller, b"raw").await;
+    let mut streams = Vec::new();
+    for _ in 0..count {
+        let accepting = async { incoming.next().await.unwrap().accept().await };
+        let (near, far) = futures::join!(caller.connect(&hits[0], false), accepting);
+        streams.push([near.unwrap(), far.unwrap()]);
+    }
+    (offer, streams)
+}
+
+/// Returns the messages that arrive at a port.
+async fn receive_messages(handle: &Handle, port: u16) -> impl futures::Stream<Item = Delivery> + use<> {
+    let (sender, messages) = futures::channel::mpsc::unbounded();
+    let receive = move |_: &Handle, delivery: Delivery| drop(sender.unbounded_send(delivery));
+    handle.set_message_receiver(port, receive).await.unwrap();
+    messages
 }
 
 /// Checks that a condition comes true within a virtual minute.

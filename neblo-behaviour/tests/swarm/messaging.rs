@@ -1,3 +1,5 @@
+use neblo_behaviour::internal::HandleExt;
+
 use super::*;
 
 const PORT: u16 = 2000;
@@ -18,7 +20,7 @@ fn messages_and_requests_reach_the_owner_of_an_address() {
         let asked = hosts[0].handle().request(1, PORT, to, b"?".to_vec(), WAIT).await.unwrap();
         assert_eq!(asked.wait().await, Err(Failure::NoReceiver));
 
-        let mut messages = hosts[2].handle().message_receiver(PORT).await.unwrap();
+        let mut messages = receive_messages(hosts[2].handle(), PORT).await;
         let mut requests = hosts[2].handle().request_receiver(PORT).await.unwrap();
         hosts[0].handle().send(1, PORT, to, b"hello".to_vec()).await.unwrap();
         let delivery = messages.next().await.unwrap();
@@ -72,12 +74,12 @@ fn calls_fail_once_the_node_has_stopped() {
     run(async |net| {
         let host = net.start_unjoined_node().await;
         let handle = host.handle().clone();
-        let mut messages = handle.message_receiver(PORT).await.unwrap();
+        let mut requests = handle.request_receiver(PORT).await.unwrap();
         let mut directory = handle.directory();
         let mut incoming = handle.incoming();
         drop(host);
         eventually(&net, async || handle.status().await == Err(Failure::Closed)).await;
-        assert!(messages.next().await.is_none());
+        assert!(requests.next().await.is_none());
         assert!(directory.next().await.is_none());
         assert!(incoming.next().await.is_none());
     });

@@ -2,6 +2,7 @@
 
 use futures::{AsyncReadExt, AsyncWriteExt};
 use neblo_behaviour::PathPolicy;
+use neblo_behaviour::internal::HandleExt;
 use neblo_protocol::interface::CatalogueState;
 
 use super::*;
@@ -24,7 +25,25 @@ fn a_listener_is_dialled_from_each_node_and_the_catalogue_says_that_it_is_missin
         }
         let watcher = callers[0].handle();
         assert_eq!(watcher.watch_listeners("greet").unwrap_err(), Failure::NoCatalogue);
-        let catalogue = watcher.catalogue();
+        assert_eq!(watcher.catalogue("greet").unwrap_err(), Failure::NoCatalogue);
+        let catalogue = watcher.follow_rows();
         eventually(&net, async || catalogue.state() == CatalogueState::Partial).await;
+    });
+}
+
+#[test]
+fn a_search_asks_the_leaders_and_its_hit_is_dialled() {
+    run(async |net| {
+        let config = Config::default().with_subgroup_size(5).with_path_policy(PathPolicy::paper());
+        let nodes = network(&net, 10, config).await;
+        let handles: Vec<_> = nodes.iter().map(|node| node.handle().clone().with_weak_anonymity(true)).collect();
+        let (publisher, others) = handles.split_last().unwrap();
+        let wanted = publisher.offer("files", "holiday.jpg").await.unwrap();
+        let _other = publisher.offer("files", "taxes.pdf").await.unwrap();
+        for searcher in others {
+            let hits = searcher.search("files", "holiday").await.unwrap();
+            assert!(hits.len() == 1 && hits[0].address() == wanted.address(), "{hits:?}");
+            searcher.dial(&hits[0]).await.unwrap();
+        }
     });
 }

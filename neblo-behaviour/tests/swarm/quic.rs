@@ -1,7 +1,7 @@
 //! Anonymous streams over QUIC, in real time.
 
 use futures::{AsyncReadExt, AsyncWriteExt};
-use neblo_behaviour::swarm::DirectoryEvent;
+use neblo_behaviour::internal::{DirectoryEvent, HandleExt};
 use neblo_protocol::interface::Announcement;
 
 use super::search::{find, members_with_paths};
@@ -62,14 +62,14 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
     let (requester, _) = *members.iter().rfind(|(_, subgroup)| *subgroup != home).expect("two subgroups");
 
     let announcement = Announcement { secret: [9; 32], payload: b"a red canary".to_vec(), expiry_day: 40_000 };
-    let publication = in_time(hosts[publisher].announce(announcement, true)).await.unwrap();
+    let offer = in_time(announce(&hosts[publisher], announcement, true)).await.unwrap();
     let mut hits = Vec::new();
     wait_on_clock_of(&hosts[requester], async || {
         hits = find(&hosts[requester], b"canary").await;
         !hits.is_empty()
     })
     .await;
-    assert_eq!((hits[0].id(), &hits[0].payload[..]), (publication, &b"a red canary"[..]));
+    assert_eq!((hits[0].id(), &hits[0].payload[..]), (offer.id(), &b"a red canary"[..]));
     assert!(find(&hosts[requester], b"zebra").await.is_empty());
 
     let content: Vec<u8> = (0..3_000_000u32).map(|at| (at % 251) as u8).collect();
@@ -101,7 +101,7 @@ async fn a_publication_is_found_and_streamed_from_another_subgroup_over_quic() {
         assert_eq!(hosts[at].relayed_bytes(), 0, "a leader carried content");
     }
 
-    in_time(hosts[publisher].withdraw(publication)).await.unwrap();
+    drop(offer);
     wait_on_clock_of(&hosts[requester], async || find(&hosts[requester], b"canary").await.is_empty()).await;
     assert!(in_time(hosts[requester].connect(&hits[0], true)).await.is_err());
 }

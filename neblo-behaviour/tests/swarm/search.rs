@@ -1,6 +1,6 @@
 //! Helps tests to search anonymously.
 
-use neblo_behaviour::swarm::LookupEvent;
+use neblo_behaviour::internal::{HandleExt, LookupEvent};
 use neblo_protocol::interface::Hit;
 
 use super::*;

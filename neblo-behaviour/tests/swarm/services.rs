@@ -1,22 +1,22 @@
 //! Tests services, questions and answers in the way that most programs use them.
 
 use futures::future::join_all;
-use futures::{AsyncReadExt, AsyncWriteExt};
-use neblo_behaviour::AnonymousStream;
-use neblo_protocol::interface::Announcement;
+use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use neblo_behaviour::net::{Address, ListenOptions, Listener};
+use tokio::task::JoinHandle;
 
 use super::search::find;
 use super::*;
 
 /// Reads everything, and answers with `name` and the same text.
-async fn echo(mut stream: AnonymousStream, name: &str) -> std::io::Result<()> {
+async fn echo(mut stream: impl AsyncRead + AsyncWrite + Unpin, name: &str) -> std::io::Result<()> {
     let mut heard = String::new();
     stream.read_to_string(&mut heard).await?;
     stream.write_all(format!("{name}: {heard}").as_bytes()).await?;
     stream.close().await
 }
 
-async fn say(mut stream: AnonymousStream, text: &str) -> String {
+async fn say(mut stream: impl AsyncRead + AsyncWrite + Unpin, text: &str) -> String {
     let said = async {
         stream.write_all(text.as_bytes()).await?;
         stream.close().await?;
@@ -26,34 +26,42 @@ async fn say(mut stream: AnonymousStream, text: &str) -> String {
     said.await.unwrap()
 }
 
+/// Lets a listener echo with this name, until the task is aborted.
+fn start_echo(mut listener: Listener, name: &'static str) -> (Address, JoinHandle<()>) {
+    let address = listener.address().clone();
+    let task = tokio::spawn(async move {
+        while let Ok(stream) = listener.accept_stream().await {
+            tokio::spawn(echo(stream, name));
+        }
+    });
+    (address, task)
+}
+
+async fn call(caller: &Handle, address: &Address) -> String {
+    say(caller.dial(address).await.unwrap().open_stream().await.unwrap(), "hello").await
+}
+
 #[test]
 fn each_service_gets_its_own_streams_and_a_link_leads_to_one_alone() {
     run(async |net| {
         let hosts = network(&net, 10, Config::default().with_subgroup_size(5)).await;
         let (first, second, asker) = (hosts[3].handle(), hosts[5].handle(), hosts[8].handle());
         let mut incoming = first.incoming();
-        let name = "alpha".to_owned();
-        let alpha = first.serve("alpha", async move |stream| echo(stream, &name).await).await.unwrap();
-        let beta = first.serve("beta", async |stream| echo(stream, "beta").await).await.unwrap();
-        let other = second.serve("alpha", async |stream| echo(stream, "impostor").await).await.unwrap();
-        assert_ne!(alpha.link(), other.link());
-        let (link, beta_link) = (alpha.link().to_owned(), beta.link().to_owned());
-        assert!(matches!(first.serve("alpha", async |_| ()).await, Err(Failure::Invalid(_))));
-        let (alpha, _beta, _other) = (tokio::spawn(alpha), tokio::spawn(beta), tokio::spawn(other));
+        let (alpha, running) = start_echo(first.listen("alpha").await.unwrap(), "alpha");
+        let (beta, _) = start_echo(first.listen("beta").await.unwrap(), "beta");
+        let (other, _) = start_echo(second.listen("alpha").await.unwrap(), "impostor");
+        assert_ne!(alpha, other);
+        assert!(matches!(first.listen("alpha").await, Err(Failure::Invalid(_))));
 
         for _ in 0..4 {
-            assert_eq!(say(asker.open(&link).await.unwrap(), "hello").await, "alpha: hello");
+            assert_eq!(call(asker, &alpha).await, "alpha: hello");
         }
-        assert_eq!(say(asker.open("beta").await.unwrap(), "hello").await, "beta: hello");
-        assert_eq!(say(asker.open(&beta_link).await.unwrap(), "hello").await, "beta: hello");
-        assert!(say(asker.open("alpha").await.unwrap(), "hello").await.ends_with(": hello"));
-        assert!(matches!(asker.open(&link[..30]).await, Err(Failure::Invalid(_))));
-        assert_eq!(asker.open("gamma").await.err(), Some(Failure::NotFound));
+        assert_eq!(call(asker, &beta).await, "beta: hello");
 
         // `incoming` still gets the streams that no service takes.
         let announcement = Announcement { secret: [9; 32], payload: b"gamma".to_vec(), expiry_day: 40_000 };
-        let publication = first.announce(announcement.clone(), false).await.unwrap();
-        assert_eq!(publication, announcement.id());
+        let offer = announce(first, announcement.clone(), false).await.unwrap();
+        assert_eq!(offer.id(), announcement.id());
         let mut hits = Vec::new();
         eventually(&net, async || {
             hits = find(asker, b"gamma").await;
@@ -65,11 +73,11 @@ fn each_service_gets_its_own_streams_and_a_link_leads_to_one_alone() {
         let asking = async { say(asker.connect(&hits[0], false).await.unwrap(), "hello").await };
         assert_eq!(futures::future::join(serving, asking).await.1, "gamma: hello");
 
-        // Dropping the service withdraws it, and nobody else can answer for its link.
-        alpha.abort();
-        assert!(alpha.await.is_err());
-        eventually(&net, async || asker.open(&link).await.is_err()).await;
-        assert_eq!(say(asker.open("alpha").await.unwrap(), "hello").await, "impostor: hello");
+        // Nobody else can answer for a listener that has ended.
+        running.abort();
+        assert!(running.await.is_err());
+        assert_eq!(asker.dial(&alpha).await.unwrap_err(), Failure::NotFound);
+        assert_eq!(call(asker, &other).await, "impostor: hello");
     });
 }
 
@@ -85,7 +93,7 @@ fn publishing_works_as_soon_as_a_node_is_ready() {
             host.handle().ready().await?;
             let payload = format!("service {at}").into_bytes();
             let announcement = Announcement { secret: [at as u8 + 1; 32], payload, expiry_day: 40_000 };
-            host.handle().announce(announcement, false).await
+            announce(host.handle(), announcement, false).await
         });
         // One of them may lead the only subgroup. It hides there like all others.
         let served = join_all(served).await;
@@ -125,17 +133,19 @@ fn each_call_has_a_deadline_and_says_what_is_missing() {
         let hosts = join_all((0..2).map(|_| net.start_unjoined_node())).await;
         let deadline = Duration::from_millis(300);
         let soon = |host: &Node| host.handle().clone().with_deadline(deadline);
-        let announcement = Announcement { secret: [9; 32], payload: b"alpha".to_vec(), expiry_day: 40_000 };
         for allow_weak in [false, true] {
-            let announced = soon(&hosts[0]).announce(announcement.clone(), allow_weak).await;
-            assert_eq!(announced, Err(Failure::NotSubscribed));
+            let offered = soon(&hosts[0]).with_weak_anonymity(allow_weak).offer("alpha", "a file").await;
+            assert_eq!(offered.err(), Some(Failure::NotSubscribed));
         }
-        assert_eq!(soon(&hosts[0]).open("alpha").await.err(), Some(Failure::NotSubscribed));
+        let early = hosts[0].handle().listen_with("early", ListenOptions::at_once()).await.unwrap();
+        assert_eq!(soon(&hosts[1]).dial(early.address()).await.err(), Some(Failure::NotSubscribed));
+        assert_eq!(soon(&hosts[0]).search("alpha", "").await, Err(Failure::NotSubscribed));
         hosts[0].handle().subscribe(vec![]).await.unwrap();
         eventually(&net, async || hosts[0].handle().status().await.unwrap().members == 1).await;
-        assert_eq!(soon(&hosts[0]).serve("alpha", async |_| ()).await.err(), Some(Failure::TooWeak { members: 1 }));
+        assert_eq!(soon(&hosts[0]).listen("alpha").await.err(), Some(Failure::TooWeak { members: 1 }));
         let weak = soon(&hosts[0]).with_weak_anonymity(true);
-        assert_eq!(weak.serve("alpha", async |_| ()).await.err(), Some(Failure::TooFew { members: 1 }));
+        assert_eq!(weak.listen("alpha").await.err(), Some(Failure::TooFew { members: 1 }));
+        assert_eq!(soon(&hosts[0]).search("alpha", "").await, Err(Failure::TooFew { members: 1 }));
         hosts[1].handle().subscribe(vec![hosts[0].address()]).await.unwrap();
         for host in &hosts {
             eventually(&net, async || host.handle().status().await.unwrap().members == 2).await;
@@ -143,7 +153,7 @@ fn each_call_has_a_deadline_and_says_what_is_missing() {
             // With nobody between the two, each relays for itself.
             let weak = host.handle().clone().with_weak_anonymity(true);
             assert_eq!(weak.ready().await, Ok(()));
-            weak.announce(announcement.clone(), true).await.unwrap();
+            weak.offer("alpha", "a file").await.unwrap();
         }
         // A program that forgets to poll the swarm gets a clear failure.
         let machine = net.add_machine();
@@ -167,8 +177,8 @@ fn a_service_that_does_not_hide_needs_no_relays_of_its_own() {
             statuses.into_iter().map(|status| status.unwrap().relayed_streams).sum::<usize>()
         };
         let handle = hosts[3].handle().clone().without_anonymity();
-        let _open = tokio::spawn(handle.serve("open", async |stream| echo(stream, "open").await).await.unwrap());
-        let stream = hosts[8].handle().open("open").await.unwrap();
+        let (address, _) = start_echo(handle.listen("open").await.unwrap(), "open");
+        let stream = hosts[8].handle().dial(&address).await.unwrap().open_stream().await.unwrap();
         // These are the caller's relays. The middle one may be the last too. A second path would add two or three.
         let relaying = count_relaying().await;
         assert!((2..=3).contains(&relaying), "{relaying}");

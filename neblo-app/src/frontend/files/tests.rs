@@ -113,17 +113,17 @@ fn a_folder_is_published_found_fetched_and_taken_back() {
 }
 
 #[test]
-fn the_same_nodes_serve_and_open_names() {
+fn the_same_nodes_carry_the_publications_of_a_program() {
     neblo_testing::run(async |net| {
         let dir = tempfile::tempdir().unwrap();
         let nodes = start(&net, dir.path(), 5).await;
-        let service = nodes[1].handle().serve("greet", async |mut stream| {
-            stream.write_all(b"hello").await?;
-            stream.close().await
-        });
-        tasks::spawn(service.await.unwrap());
+        let mut listener = nodes[1].handle().offer("tests", "greet").await.unwrap();
+        let hits = nodes[4].handle().search("tests", "greet").await.unwrap();
+        let mut stream = nodes[4].handle().dial(&hits[0]).await.unwrap().open_stream().await.unwrap();
+        listener.accept_stream().await.unwrap().write_all(b"hello").await.unwrap();
         let mut greeting = String::new();
-        nodes[4].handle().open("greet").await.unwrap().read_to_string(&mut greeting).await.unwrap();
+        stream.read_to_string(&mut greeting).await.unwrap();
+        assert!(nodes[4].search("greet").await.unwrap().is_empty(), "it is no file");
         assert_eq!(greeting, "hello");
     });
 }

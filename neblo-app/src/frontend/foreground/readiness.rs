@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use neblo_behaviour::internal::HandleExt;
 use neblo_protocol::client::AnonymitySet;
 
 use super::circle_notices::list_warnings;

@@ -3,7 +3,9 @@
 use std::time::SystemTime;
 
 use libp2p::PeerId;
-use neblo_behaviour::{Failure, swarm::AnonymousStream, topic::BatchSchedule};
+use neblo_behaviour::Failure;
+use neblo_behaviour::internal::{AnonymousStream, HandleExt};
+use neblo_behaviour::topic::BatchSchedule;
 
 use super::Context;
 use crate::streams::transfer::keeping::FOR_A_BATCH;

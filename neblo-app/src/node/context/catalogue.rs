@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
-use neblo_behaviour::{
-    Clock,
-    swarm::{Catalogue, CatalogueEvent, CatalogueState},
-};
+use neblo_behaviour::Clock;
+use neblo_behaviour::internal::{Catalogue, CatalogueEvent, CatalogueState, HandleExt};
 use neblo_durable::{Durability, replace_file_with};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -220,7 +218,7 @@ impl Context {
     pub(in crate::node) async fn save_catalogue(self: &Arc<Self>) {
         let context = self.clone();
         let saving = tasks::spawn_blocking(move || {
-            let catalogue = context.handle().catalogue();
+            let catalogue = context.handle().follow_rows();
             // The user may have replaced the data directory.
             let may_save = catalogue.state() != CatalogueState::Loading && context.store().is_in_place();
             if may_save { write_saved(context.data.path(), &catalogue.save()) } else { Ok(()) }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use neblo_behaviour::State;
-use neblo_behaviour::swarm::{CatalogueState, Snapshot};
+use neblo_behaviour::internal::{CatalogueState, HandleExt, Snapshot};
 
 use super::Context;
 

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use neblo_behaviour::Clock;
+use neblo_behaviour::internal::HandleExt;
 
 use super::Context;
 

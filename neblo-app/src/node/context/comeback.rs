@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::State;
+use neblo_behaviour::internal::HandleExt;
 use neblo_protocol::client::AnonymitySet;
 use rand::RngExt;
 
@@ -121,7 +122,7 @@ impl Context {
     pub(in crate::node) async fn list_row_keys(&self) -> BTreeSet<[u8; 32]> {
         self.catalogue.wait_until_loaded(self.clock().now() + JOINS_WITHIN).await;
         self.catalogue.wait_until_calm().await;
-        self.handle().catalogue().list().into_iter().map(|hit| hit.key).collect()
+        self.handle().follow_rows().list().into_iter().map(|hit| hit.key).collect()
     }
 
     /// Waits after a start until the row with this key may come back.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use futures::TryFutureExt;
 use neblo_behaviour::Handle;
 use neblo_behaviour::internal::HandleExt;
-use neblo_behaviour::internal::WatcherExt;
 use neblo_protocol::interface::{Company, Consent};
 use serde::{Deserialize, Serialize};
 

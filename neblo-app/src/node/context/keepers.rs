@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use libp2p::PeerId;
 use neblo_behaviour::Failure;
-use neblo_behaviour::swarm::{AnonymousStream, Hit};
+use neblo_behaviour::internal::{AnonymousStream, HandleExt, Hit};
 
 use super::Context;
 use crate::{

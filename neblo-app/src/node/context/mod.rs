@@ -32,8 +32,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use neblo_behaviour::State;
-use neblo_behaviour::internal::WatcherExt;
-use neblo_behaviour::swarm::{Handle, Watcher};
+use neblo_behaviour::internal::{HandleExt, Watcher};
+use neblo_behaviour::swarm::Handle;
 use neblo_protocol::interface;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::swarm::{Announcement, Offer, OfferState, Watcher};
+use neblo_behaviour::internal::{Announcement, HandleExt, Offer, OfferState, Watcher};
 use rand::{RngExt, seq::IteratorRandom};
 use tokio::sync::watch;
 
@@ -253,7 +253,7 @@ impl Context {
             let expiry_day = choose_last_day(self.today());
             let announcement = Announcement { secret: self.rng().random(), payload: row.encode(), expiry_day };
             // All members pass revocations on, so one says nothing about this node.
-            let offer = || (self.handle().clone().with_weak_anonymity(true).offer(announcement), None);
+            let offer = || (self.handle().clone().with_weak_anonymity(true).offer_row(announcement), None);
             offers.entry(id).or_insert_with(offer);
         }
         offers.values().filter_map(|(_, listed_until)| *listed_until).filter(|time| now < *time).min()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use memchr::memmem;
-use neblo_behaviour::swarm::{CatalogueState, Lookup, LookupEvent, ShelfRow};
+use neblo_behaviour::internal::{CatalogueState, HandleExt, Lookup, LookupEvent, ShelfRow};
 use neblo_protocol::interface::Failure;
 
 use super::Context;
@@ -42,12 +42,12 @@ impl Context {
         let needle = find_in_payload(&tag);
         // The tag is a hash, and no word of the user.
         let handle = self.choose_handle(allow_weak).with_asking_leaders(true).with_deadline(WINDOW);
-        handle.search(query, LIMIT, WINDOW, move |row| needle.find(&row.payload).is_some())
+        handle.search_rows(query, LIMIT, WINDOW, move |row| needle.find(&row.payload).is_some())
     }
 
     fn search_at_home(&self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Lookup {
         let handle = self.handle().clone().with_asking_leaders(false).with_deadline(WINDOW);
-        handle.search(Vec::new(), LIMIT, WINDOW, matches)
+        handle.search_rows(Vec::new(), LIMIT, WINDOW, matches)
     }
 
     /// Returns the highest number that `key` has signed in the catalogue, or 0. It asks no leader, who would learn whose key this is.

@@ -2,10 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use neblo_behaviour::{
-    Failure,
-    swarm::{CatalogueState, Hit},
-};
+use neblo_behaviour::Failure;
+use neblo_behaviour::internal::{CatalogueState, HandleExt, Hit};
 use tokio::sync::watch;
 
 use super::{progress::DownloadProgress, request::DownloadRequest};

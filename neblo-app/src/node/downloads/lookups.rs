@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use memchr::memmem;
-use neblo_behaviour::swarm::Finder;
+use neblo_behaviour::internal::{Finder, HandleExt};
 use neblo_protocol::interface::{Hit, in_turn};
 use rand::Rng;
 

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::Either;
-use neblo_behaviour::internal::WatcherExt;
-use neblo_behaviour::swarm::{AnonymousStream, Finder};
+use neblo_behaviour::internal::{AnonymousStream, Finder};
 use neblo_protocol::{
     backoff::Backoff,
     client::AnonymitySet,

@@ -414,7 +414,7 @@ mod tests {
             };
             // Before the node has joined, it may still find others.
             wait_for_nodes().await;
-            node.handle().create_ring(Vec::new()).await.unwrap();
+            node.handle().subscribe(Vec::new()).await.unwrap();
             wait_for_nodes().await;
             for stream in [false, true] {
                 let (events, _received) = mpsc::channel(99);

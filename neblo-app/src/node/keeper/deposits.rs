@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures::{FutureExt, StreamExt};
-use neblo_behaviour::swarm::AnonymousStream;
+use neblo_behaviour::internal::AnonymousStream;
 use neblo_behaviour::topic::{Posts, TopicEvent};
 use tokio::sync::Semaphore;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::swarm::AnonymousStream;
+use neblo_behaviour::internal::AnonymousStream;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 

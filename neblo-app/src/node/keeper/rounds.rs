@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::swarm::CatalogueState;
+use neblo_behaviour::internal::CatalogueState;
 use neblo_protocol::backoff::Backoff;
 use tokio::task::JoinSet;
 use tokio_util::sync::DropGuard;

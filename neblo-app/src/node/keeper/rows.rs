@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use neblo_behaviour::swarm::{Announcement, Handle, Hit, Offer, OfferState, PublicationId};
+use neblo_behaviour::internal::{Announcement, HandleExt, Hit, Offer, OfferState, PublicationId};
+use neblo_behaviour::swarm::Handle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Keeper, REVOCATIONS_ARRIVE_WITHIN, copies::Fault, ledger::CopyRow};
@@ -131,7 +132,8 @@ impl Keeper {
         }
         let row = Announcement { secret: self.derive_secret(&[]), payload: Vec::new(), expiry_day: u32::MAX };
         let payload = state.declined.add_to(KeeperMark::encode(identity, &row.key()), identity, &row.key());
-        let keeper = (self.open_handle().offer(Announcement { payload, ..row }), state.declined.clone(), clock.now());
+        let keeper =
+            (self.open_handle().offer_row(Announcement { payload, ..row }), state.declined.clone(), clock.now());
         offered.earlier_keeper = offered.keeper.replace(keeper).map(|(offer, ..)| offer);
     }
 
@@ -184,7 +186,7 @@ impl Keeper {
             match rows {
                 Some(rows) => {
                     let was_unlisted = self.copies().note_listed(copy.id());
-                    let offers = rows.into_iter().map(|it| handle.offer(it)).collect();
+                    let offers = rows.into_iter().map(|it| handle.offer_row(it)).collect();
                     self.state().offered.insert(&copy, row, offers, was_unlisted, self.node.clock().now());
                 }
                 None => {
@@ -231,14 +233,14 @@ impl Keeper {
         if !folders.is_empty() {
             let is_meant =
                 |hit: &&Hit| FileList::decode(&hit.payload).is_some_and(|list| folders.contains(&list.folder));
-            let all = self.node.handle().catalogue().list();
+            let all = self.node.handle().follow_rows().list();
             let lists =
                 all.iter().filter(is_meant).map(|hit| (hit.key, repeat_row(hit, self.derive_secret(&hit.payload))));
             rows.extend(lists.filter(|(key, row)| row.key() == *key).map(|(_, row)| row));
         }
         for row in rows {
             // Only the node that has announced a row can withdraw it. Dropping the offer does that.
-            let offer = self.open_handle().offer(row);
+            let offer = self.open_handle().offer_row(row);
             tasks::spawn(async move { offer.wait_until_held(Duration::ZERO).await });
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, FutureExt};
-use neblo_behaviour::swarm::IncomingStream;
+use neblo_behaviour::internal::IncomingStream;
 use tokio::runtime;
 use tokio_util::{compat::TokioAsyncReadCompatExt, sync::CancellationToken};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
-use neblo_behaviour::swarm::AnonymousStream;
+use neblo_behaviour::internal::AnonymousStream;
 
 use super::{Keeper, growth::Growth, serve::ServedCopy};
 use crate::{

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::TryFutureExt;
-use neblo_behaviour::swarm::AnonymousStream;
+use neblo_behaviour::internal::{AnonymousStream, HandleExt};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use neblo_behaviour::internal::HandleExt;
-use neblo_behaviour::internal::WatcherExt;
-use neblo_behaviour::{Failure, Handle, swarm::Watcher};
+use neblo_behaviour::internal::{HandleExt, Watcher};
+use neblo_behaviour::{Failure, Handle};
 use neblo_protocol::interface::Consent;
 
 use super::{

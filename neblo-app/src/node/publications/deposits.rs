@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use neblo_behaviour::{Failure, swarm::AnonymousStream};
+use neblo_behaviour::Failure;
+use neblo_behaviour::internal::AnonymousStream;
 use rand::seq::SliceRandom;
 
 use super::ledger::{Event, Lessor, Record, Version};

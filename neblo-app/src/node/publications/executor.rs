@@ -6,11 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-use neblo_behaviour::internal::OfferExt;
-use neblo_behaviour::{
-    Failure,
-    swarm::{Announcement, Offer, OfferState, PublicationId},
-};
+use neblo_behaviour::Failure;
+use neblo_behaviour::internal::{Announcement, HandleExt, Offer, OfferState, PublicationId};
 use parking_lot::Mutex;
 use rand::RngExt;
 use tokio::sync::{Notify, mpsc, watch};
@@ -175,7 +172,7 @@ impl Executor {
     }
 
     fn offer(&self, row: Announcement, allow_weak: bool) -> Offer {
-        self.node.choose_handle(allow_weak).offer(row)
+        self.node.choose_handle(allow_weak).offer_row(row)
     }
 
     /// Takes over a listed row by announcing it again, and drops that offer. Returns whether a leader has answered.

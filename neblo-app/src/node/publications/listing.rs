@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use neblo_behaviour::swarm::OfferState;
+use neblo_behaviour::internal::OfferState;
 use tokio::sync::mpsc;
 
 use super::{

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, future::join_all, stream};
-use neblo_behaviour::swarm::{Announcement, CatalogueState};
+use neblo_behaviour::internal::{Announcement, CatalogueState};
 use tokio::sync::Semaphore;
 
 use super::{

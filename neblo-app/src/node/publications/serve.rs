@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
-use neblo_behaviour::swarm::IncomingStream;
+use neblo_behaviour::internal::IncomingStream;
 use parking_lot::Mutex;
 use tokio::runtime;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use neblo_behaviour::swarm::{AnonymousStream, Hit};
+use neblo_behaviour::internal::{AnonymousStream, Hit};
 use rand::seq::IteratorRandom;
 
 use super::ledger::{Version, VisitError};

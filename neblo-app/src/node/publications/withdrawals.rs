@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use neblo_behaviour::swarm::CatalogueState;
+use neblo_behaviour::internal::{CatalogueState, HandleExt};
 use neblo_protocol::{
     backoff::Backoff,
     interface::{Announcement, Hit},
@@ -94,7 +94,7 @@ impl Publications {
             gone_since.clear();
             return Err(NodeProblem::failed("the node is not ready"));
         }
-        let catalogue = self.node.handle().catalogue();
+        let catalogue = self.node.handle().follow_rows();
         let is_whole = catalogue.state() == CatalogueState::Whole;
         let finding = run_blocking(move || {
             let mut hits = BTreeMap::<_, Vec<_>>::new();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
-use neblo_behaviour::swarm::{DirectoryEvent, ExactIndex};
+use neblo_behaviour::internal::{DirectoryEvent, ExactIndex, HandleExt};
 use tokio::sync::Semaphore;
 
 use super::Search;

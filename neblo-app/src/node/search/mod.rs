@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use neblo_behaviour::swarm::{CatalogueState, LookupEvent};
+use neblo_behaviour::internal::{CatalogueState, HandleExt, LookupEvent};
 use neblo_protocol::interface::Hit;
 use tokio::sync::mpsc;
 

@@ -3,7 +3,6 @@
 //! Whatever saves that option must be named in `withdraw_command_consents` and in `count_saved_consents`.
 
 use neblo_behaviour::internal::HandleExt;
-use neblo_behaviour::internal::WatcherExt;
 
 use super::Service;
 use crate::{problem::NodeProblem, storage::store::Store};

@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use libp2p::{PeerId, multiaddr::Protocol};
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::swarm::Details;
 use neblo_protocol::{client::AnonymitySet, interface};
 

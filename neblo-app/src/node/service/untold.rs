@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use neblo_behaviour::internal::WatcherExt;
 use tokio::sync::{Mutex, watch};
 
 use super::Service;

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use libp2p::PeerId;
-use neblo_behaviour::swarm::{AnonymousStream, Handle, Hit};
+use neblo_behaviour::internal::{AnonymousStream, HandleExt, Hit};
+use neblo_behaviour::swarm::Handle;
 use parking_lot::{Mutex, MutexGuard};
 use rand::seq::SliceRandom;
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use neblo_behaviour::internal::WatcherExt;
 use neblo_protocol::interface::Consent;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use neblo_behaviour::internal::ListenerExt;
+use neblo_behaviour::internal::{HandleExt, ListenerExt, Offer, OfferState};
 use neblo_behaviour::net::{Address, Listener};
-use neblo_behaviour::swarm::{Offer, OfferState};
 use neblo_behaviour::{
     Handle,
     internal::{AddressExt, layers::PauseRule},
@@ -229,8 +228,8 @@ impl Tunnels {
         let mut all = self.exposures.lock();
         let exposed = all.get_mut(key)?;
         let handle = self.node.choose_handle(exposed.exposure.allow_weak);
-        exposed.offer = Some(handle.offer(exposed.announcement.clone()));
-        Some((handle.offer(exposed.announcement.clone()), exposed.server.stop().clone()))
+        exposed.offer = Some(handle.offer_row(exposed.announcement.clone()));
+        Some((handle.offer_row(exposed.announcement.clone()), exposed.server.stop().clone()))
     }
 
     async fn offer_after_start(self, key: String) {

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libp2p::PeerId;
-use neblo_behaviour::{OverlayAddr, swarm::Hit};
+use neblo_behaviour::OverlayAddr;
+use neblo_behaviour::internal::Hit;
 
 use super::{Changes, listing::RowId, revocations::Revocations};
 use crate::{

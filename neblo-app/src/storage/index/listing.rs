@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use neblo_behaviour::{OverlayAddr, swarm::Hit};
+use neblo_behaviour::OverlayAddr;
+use neblo_behaviour::internal::Hit;
 use serde::{Deserialize, Serialize};
 
 use super::{

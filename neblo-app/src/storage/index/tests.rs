@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use neblo_behaviour::{OverlayAddr, swarm::Hit};
+use neblo_behaviour::OverlayAddr;
+use neblo_behaviour::internal::Hit;
 use neblo_protocol::Blob;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! The first request of a stream. It can travel with the handshake, which saves a round trip.
 
-use neblo_behaviour::swarm::MAX_EARLY_DATA;
+use neblo_behaviour::internal::MAX_EARLY_DATA;
 use serde::{Deserialize, Serialize};
 
 use super::wire::Window;

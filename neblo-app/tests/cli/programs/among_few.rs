@@ -16,7 +16,7 @@ use futures::future::{LocalBoxFuture, join_all};
 use futures::{FutureExt, StreamExt};
 use libp2p::core::transport::{DialOpts, ListenerId, PortUse, Transport};
 use libp2p::{core::Endpoint, identity::Keypair};
-use neblo_behaviour::swarm::{Announcement, LookupEvent};
+use neblo_behaviour::internal::{Announcement, HandleExt, LookupEvent};
 use neblo_behaviour::{Handle, State, net};
 use serde_json::Value;
 use tempfile::tempdir;
@@ -264,9 +264,11 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
         let listener = program.listen("program").await?;
         listener.ready().await?;
         let program_service = listener.address();
-        let offer = &handle.offer(create_announcement(9));
+        let offer = &handle.offer_row(create_announcement(9));
         tokio::spawn(handle.answer(2000, async |question| Some(question)).await?);
-        tokio::spawn(handle.serve("single", async |_| ()).await?);
+        let publication = &handle.offer("tests", "single").await?;
+        let withdrawn =
+            &Mutex::new(vec![handle.offer("tests", "first").await?, handle.offer("tests", "second").await?]);
 
         let accepted = &caller.dial(busy_service).await?;
         let token_stream = &Mutex::new(with_token.open_stream().await?);
@@ -278,7 +280,7 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
         let posts = ["e", "f", "g", "h"].map(|text| programs_board.post(text));
         let programs_receipts = &futures::future::try_join_all(posts).await?;
         let hit = &wait_until(HANG_LIMIT, "the listener is listed", || {
-            handle.catalogue().list().into_iter().find(|hit| *hit.payload == *b"named")
+            handle.follow_rows().list().into_iter().find(|hit| *hit.payload == *b"named")
         });
         let find = || handle.find(b"named".to_vec(), 1, |_| true);
 
@@ -329,8 +331,6 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
 
             "behaviour Handle::ready" Waits => handle.ready().await?,
             "behaviour Handle::dial" Waits => handle.dial(address).await?,
-            "behaviour Handle::dial_name" Waits => handle.dial_name("named").await?,
-            "behaviour Handle::open" Waits => handle.open("named").await?,
             "behaviour Connection::open_stream" Waits => ping(dialled.open_stream().await?).await?,
             "behaviour Connection::open_stream" GoesOn => ping(&mut *dialled_stream.lock().await).await?,
             "behaviour Handle::listen" Waits => handle.listen(&format!("listen{round}")).await?,
@@ -345,19 +345,23 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
                 let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
                 create_transport(handle)?.dial(transport.to_multiaddr(), options)?.await?
             },
-            "behaviour Handle::serve" Waits => handle.serve(&format!("serve{round}"), async |_| ()).await?,
-            "behaviour Handle::serve" Pauses => handle.clone().with_weak_anonymity(true).open("single").await?,
+            "behaviour Handle::offer" Waits => handle.offer("tests", &format!("serve{round}")).await?,
+            "behaviour Handle::offer" Pauses => caller.dial(&publication.address().to_string()).await?,
+            "behaviour Handle::search" GoesOn => handle.search("tests", "single").await?,
+            "behaviour Listener::withdraw" Waits => {
+                let listener = withdrawn.lock().await.pop().context("no listener")?;
+                listener.withdraw().await?
+            },
             "behaviour Topic::post" Waits => board.post("now").await?,
             "behaviour Topic::post_later" Waits => board.post_later("later").await?,
             "behaviour Topic::withdraw" Waits => board.withdraw(receipts[round].token()).await?,
             "behaviour Topic::withdraw_later" Waits => board.withdraw_later(receipts[2 + round].token()).await?,
-            "behaviour Handle::offer" Waits => handle.offer(create_announcement(round)).wait_until_held(HANG_LIMIT).await?,
-            "behaviour Offer::wait_until_held" Fails => offer.wait_until_held(Duration::ZERO).await?,
-            "behaviour Handle::announce" Fails => handle.announce(create_announcement(2 + round), false).await?,
-            "behaviour Handle::connect" Fails => handle.connect(hit, false).await?,
-            "behaviour Handle::connect_early" Fails => handle.connect_early(hit, false, b"early").await?,
-            "behaviour Finder::connect" Fails => find().with_hits(vec![hit.clone()]).connect(&[]).await.context("no hit")?.1?,
-            "behaviour Handle::lookup" Fails => {
+            "internal Handle::offer_row" Waits => handle.offer_row(create_announcement(round)).wait_until_held(HANG_LIMIT).await?,
+            "internal Offer::wait_until_held" Fails => offer.wait_until_held(Duration::ZERO).await?,
+            "internal Handle::connect" Fails => handle.connect(hit, false).await?,
+            "internal Handle::connect_early" Fails => handle.connect_early(hit, false, b"early").await?,
+            "internal Finder::connect" Fails => find().with_hits(vec![hit.clone()]).connect(&[]).await.context("no hit")?.1?,
+            "internal Handle::lookup" Fails => {
                 if let Some(LookupEvent::Failed(failure)) = handle.lookup(b"named".to_vec(), 1, WATCHED_FOR, false).next().await { bail!(failure); }
             },
             "behaviour Handle::send" Waits => handle.send(1, 2000, "anybody".into(), Vec::new()).await?,
@@ -380,12 +384,12 @@ fn no_command_or_call_without_options_shows_the_friend_anything_new() {
             user.run(&["status"]).stdout.contains("it pauses until 4 are online").then_some(())
         });
         let callers_before = callers.load(Ordering::Relaxed);
-        let list_rows = || BTreeSet::from_iter(handle.catalogue().list().into_iter().map(|hit| hit.key));
+        let list_rows = || BTreeSet::from_iter(handle.follow_rows().list().into_iter().map(|hit| hit.key));
         let rows_before = list_rows();
         join_all(probes.iter().map(|(names, outcome, probe)| check_probe(names, *outcome, probe))).await;
 
         assert_eq!(callers.load(Ordering::Relaxed), callers_before, "the friend's service has had a new caller");
-        let new_rows = handle.catalogue().list().into_iter().filter(|hit| !rows_before.contains(&hit.key));
+        let new_rows = handle.follow_rows().list().into_iter().filter(|hit| !rows_before.contains(&hit.key));
         for payload in new_rows.map(|hit| String::from_utf8_lossy(&hit.payload).into_owned()) {
             let names = ["now1", "later1", "added1", "listen1", "early1", "program1", "serve1", "probe"];
             assert!(!names.iter().any(|name| payload.contains(name)), "the catalogue shows {payload}");

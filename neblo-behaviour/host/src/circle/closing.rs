@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use neblo_behaviour::swarm::circle;
+use neblo_behaviour::internal::{HandleExt, sign_closing};
 
 use super::codes::{IssuedCode, find_known};
 use crate::error::Error;
@@ -90,7 +90,7 @@ impl Host {
         let (own, status) = self.read_circle().await?;
         let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
         let members = find_known(&status, chain.member(), &code).members;
-        let closing = circle::sign_closing(&key, &chain, code.clone(), &members, time.unwrap_or(UNDATED));
+        let closing = sign_closing(&key, &chain, code.clone(), &members, time.unwrap_or(UNDATED));
         self.handle().add_closing(closing).await.map_err(Error::Protocol)?;
         let mark = move |own: &mut Circle| {
             let saved = own.codes.iter_mut().filter(|saved| saved.read_key() == code);

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey};
-use neblo_behaviour::swarm::circle::{self, Chain, Closing, CodeKey};
+use neblo_behaviour::internal::{HandleExt, sign_removal};
+use neblo_behaviour::swarm::circle::{self, Chain, CodeKey};
+use neblo_protocol::circle::Closing;
 
 use super::{Circle, is_title, peers::choose_invited_peers};
 use crate::address::Reach;
@@ -292,7 +294,7 @@ impl Host {
     pub async fn remove(&self, number: usize) -> Result<(), Error> {
         let own = self.membership().circle.ok_or(Error::NoCircle)?;
         let (code, (key, chain)) = own.find_numbered(self.identity(), number)?;
-        self.handle().add_removal(circle::sign_removal(&key, &chain, code.clone())).await.map_err(Error::Protocol)?;
+        self.handle().add_removal(sign_removal(&key, &chain, code.clone())).await.map_err(Error::Protocol)?;
         let mark = move |own: &mut Circle| {
             own.codes.iter_mut().filter(|saved| saved.read_key() == code).for_each(|saved| saved.is_removed = true);
         };

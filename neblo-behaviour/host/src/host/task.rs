@@ -178,7 +178,7 @@ fn choose_longest_rest(swarm: &dyn AnySwarm, clock: &Clock) -> Duration {
 fn is_change(event: &SwarmEvent<BehaviourEvent>, concerns_reach: bool) -> bool {
     match event {
         SwarmEvent::OutgoingConnectionError { .. } => false,
-        SwarmEvent::Behaviour(BehaviourEvent::Neblo(event)) => !matches!(event, Event::Held(_) | Event::Known { .. }),
+        SwarmEvent::Behaviour(BehaviourEvent::Neblo(event)) => !matches!(event, Event::Known { .. }),
         SwarmEvent::Behaviour(BehaviourEvent::Mdns(_)) => true,
         _ => concerns_reach,
     }

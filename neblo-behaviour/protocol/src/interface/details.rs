@@ -62,6 +62,13 @@ pub struct Details {
     pub allows_weak: bool,
     /// Its posts and withdrawals for a batch that have a handle's consent to weak anonymity. It may repeat them among fewer than four.
     pub weak_posts: usize,
+    /// The peers that must upgrade. This node has refused them within the last hour, because their release is too old.
+    ///
+    /// A circle needs 0.2.6 or a later one. An open network with anonymous paths needs a later one. So does a node that should carry
+    /// hidden messages: it is listed once a call has failed for lack of it.
+    ///
+    /// It lists only peers that this node has asked for a link, and members of its circle. Any stranger could claim such a release.
+    pub outdated_peers: Vec<libp2p_identity::PeerId>,
     /// Why its circle keeps it out, or why it cannot work in its swarm.
     #[doc(hidden)]
     pub exclusion: Option<super::Failure>,

@@ -45,7 +45,7 @@ impl Announcement {
         x25519_dalek::x25519(self.secret, x25519_dalek::X25519_BASEPOINT_BYTES)
     }
 
-    /// The publication's id, as `Handle::announce` returns it.
+    /// The publication's id, which streams to it carry.
     pub fn id(&self) -> PublicationId {
         publication_id(&self.key(), self.expiry_day, &self.payload)
     }

@@ -149,6 +149,8 @@ impl<P: Peer> Node<P> {
         let encode = |peers: &[P]| peers.iter().map(|peer| peer.to_bytes()).collect();
         let is_admitted = |peer: &&P| self.subgroups.people().admits(**peer);
         Details {
+            // Only the binding knows them.
+            outdated_peers: Vec::new(),
             possible_first_relays: self.paths.count_pool(),
             is_first_link_relayed: self.paths.is_first_link_relayed(),
             relayed_members: self.connectivity.list(Route::Relayed).count(),

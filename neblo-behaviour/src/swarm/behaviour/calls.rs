@@ -2,6 +2,7 @@
 
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;
+use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::context::Contact;
 use neblo_protocol::interface::{Command, Details, Failure, Need, Status, Token};
 
@@ -61,6 +62,13 @@ impl Behaviour {
         Ok(())
     }
 
+    /// Makes the node prefer these first relays. After a restart, pass those of the last
+    /// [`Event::FirstRelays`](crate::Event::FirstRelays) before you join. Each new first relay is one more member who knows your paths.
+    pub fn prefer_relays(&mut self, relays: Vec<(OverlayAddr, PeerId)>) {
+        self.push_command(Command::PreferRelays { relays });
+        self.shared.waker.wake();
+    }
+
     /// Returns how the node is doing now. [`Handle::states`](crate::Handle::states) yields the same.
     pub fn state(&self) -> State {
         self.read_facts().state()
@@ -83,6 +91,7 @@ impl Behaviour {
     /// Adds what only the binding knows.
     pub(super) fn complete_details(&self, details: &mut Details) {
         details.exclusion = self.guest.setup.find_likely_fault().or(details.exclusion.take());
+        details.outdated_peers = self.handle.list_outdated_peers();
     }
 
     /// Lists the peers that the node needs or is linked with, for a peer manager. It needs none that is missing here.

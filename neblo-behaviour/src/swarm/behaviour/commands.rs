@@ -34,7 +34,7 @@ fn send_last(events: &mpsc::Sender<LookupEvent>, event: LookupEvent) {
 }
 
 fn is_join(command: &Command<PeerId>) -> bool {
-    matches!(command, Command::Subscribe { .. } | Command::CreateRing { .. } | Command::Rejoin { .. })
+    matches!(command, Command::Subscribe { .. } | Command::Rejoin { .. })
 }
 
 impl Behaviour {
@@ -50,10 +50,8 @@ impl Behaviour {
 
     /// Queues a command for the node.
     pub(super) fn push_command(&mut self, command: Command<PeerId>) {
-        if let Command::Subscribe { known, .. }
-        | Command::CreateRing { known, .. }
-        | Command::Rejoin { known, .. }
-        | Command::AddKnownPeers { known } = &command
+        if let Command::Subscribe { known, .. } | Command::Rejoin { known, .. } | Command::AddKnownPeers { known } =
+            &command
         {
             self.addresses.remember_given(known);
         }
@@ -96,10 +94,6 @@ impl Behaviour {
             Request::Clear(port) => self.inputs.extend(self.callbacks.clear(port).into_iter().map(Input::Command)),
             Request::AddRangeTask { task, reply } => {
                 let _ = reply.send(self.callbacks.range_tasks.add(task));
-                self.review_range_tasks();
-            }
-            Request::ClearRangeClosures => {
-                self.callbacks.range_tasks.remove_closures();
                 self.review_range_tasks();
             }
             Request::CheckLeftovers(reply) => drop(reply.send(Ok(self.callbacks.range_tasks.check_leftovers()))),
@@ -312,6 +306,9 @@ impl Behaviour {
             NodeEvent::ConnectionClaimed(peer) => return self.disown_connections(peer),
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },
             NodeEvent::SubgroupChanged { subgroup, leader, is_leader, members } => {
+                if self.loads_catalogue_at_once {
+                    self.handle.load_catalogue(&[]);
+                }
                 Event::SubgroupChanged { subgroup, leader, is_leader, members }
             }
             NodeEvent::PathReady(purpose) => Event::PathReady(purpose),
@@ -323,10 +320,7 @@ impl Behaviour {
                 Event::PathLost(purpose)
             }
             NodeEvent::OpenPathLost => return self.shared.offers.lock().on_path_lost(true),
-            NodeEvent::Held(publication) => {
-                self.shared.offers.lock().on_held(publication);
-                Event::Held(publication)
-            }
+            NodeEvent::Held(publication) => return self.shared.offers.lock().on_held(publication),
             NodeEvent::FirstRelays(relays) => Event::FirstRelays(relays),
             NodeEvent::CircleMemory(memory) => Event::CircleMemory(memory),
             NodeEvent::Known(contact) => {

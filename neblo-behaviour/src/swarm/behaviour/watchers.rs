@@ -1,4 +1,4 @@
-//! Publishes the node's facts to those who [watch](crate::Handle::watch) it. Without a watcher or an offer, it reads none.
+//! Publishes the node's facts to those who watch it. Without a watcher or an offer, it reads none.
 
 use std::task::Context;
 use std::time::Duration;
@@ -65,7 +65,8 @@ impl Behaviour {
         }
         let facts = self.read_facts();
         self.watchers.is_stale = false;
-        if *self.shared.crowd.lock() != facts.crowd {
+        let has_crowd_changed = *self.shared.crowd.lock() != facts.crowd;
+        if has_crowd_changed {
             *self.shared.crowd.lock() = facts.crowd.clone();
         }
         if self.shared.offers.lock().review(&facts.crowd) {
@@ -75,6 +76,9 @@ impl Behaviour {
         if *sender.borrow() != facts {
             self.shared.wake_order.notify_waiters();
             sender.send_replace(facts);
+        }
+        if has_crowd_changed {
+            self.shared.crowd_changes.notify_waiters();
         }
         for reply in self.watchers.waiting.drain(..) {
             let _has_gone = reply.send(Ok(sender.subscribe()));

@@ -93,10 +93,6 @@ impl RangeTasks {
         Ok(())
     }
 
-    pub(crate) fn remove_closures(&mut self) {
-        self.0.retain(|task| task.kind == TaskKind::Async);
-    }
-
     pub(crate) fn remove_ended(&mut self) {
         self.0.retain(|task| !task.jobs.is_closed());
     }

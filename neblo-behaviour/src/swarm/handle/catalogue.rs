@@ -21,52 +21,58 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 /// Selects rows of the catalogue.
 pub(super) type RowFilter = Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>;
 
-/// # The catalogue
-///
-/// Every node can keep a copy of all publications. Nobody then learns what its user looks for.
-///
-/// ```no_run
-/// # async fn example(neblo: neblo_behaviour::Handle) {
-/// use futures::StreamExt;
-/// use neblo_behaviour::swarm::CatalogueEvent;
-///
-/// let mut catalogue = neblo.catalogue();
-/// while let Some(event) = catalogue.next().await {
-///     if let CatalogueEvent::Added(hit) = event {
-///         println!("somebody offers {} bytes", hit.payload.len());
-///     }
-/// }
-/// # }
-/// ```
 impl Handle {
     /// Returns a live list of all publications in the network. It begins with those that the node has already.
     ///
-    /// The node keeps the catalogue from the first call on, or from its first [search](Self::search). It holds about 100,000
+    /// The node keeps the catalogue from the first call on, or from its first search. It holds about 100,000
     /// publications, in 40 MB of payloads at most. If some are missing, its state is [`Partial`](CatalogueState::Partial).
     /// With the paper's paths, it stays empty and partial.
-    ///
-    /// The leader sees when a member begins to keep it. Call this at your program's start, and that time says nothing about a search.
-    pub fn catalogue(&self) -> Catalogue {
+    pub(crate) fn follow_rows(&self) -> Catalogue {
         self.resume_catalogue(&[])
     }
 
     /// Does the same with the bytes of [`Catalogue::save`] from an earlier run. The node then loads only what has changed.
     ///
     /// It ignores damaged bytes, and all bytes once it keeps a catalogue.
-    pub fn resume_catalogue(&self, saved: &[u8]) -> Catalogue {
+    pub(crate) fn resume_catalogue(&self, saved: &[u8]) -> Catalogue {
         let id = self.shared.next_number();
         self.shared.catalogue.lock().add_listener(id);
         self.start_catalogue(saved);
         Catalogue { shared: self.shared.clone(), id }
     }
 
-    /// Lets the node keep the catalogue, unless it does already.
+    /// Lets the node keep the catalogue, unless it does already. Its searches use that from now on.
     pub(super) fn start_catalogue(&self, saved: &[u8]) {
-        let is_first = !std::mem::replace(&mut self.shared.catalogue.lock().is_followed, true);
+        self.shared.catalogue.lock().is_followed = true;
+        self.load_catalogue(saved);
+    }
+
+    /// Lets the node load the catalogue and its changes, unless it does already. The leader sees that.
+    pub(in crate::swarm) fn load_catalogue(&self, saved: &[u8]) {
+        let is_first = !std::mem::replace(&mut self.shared.catalogue.lock().is_started, true);
         if is_first {
             let saved = SavedCatalogue::from_bytes(saved).map(SavedCatalogue::into_shelves).unwrap_or_default();
             self.shared.note(|notes| notes.follow_catalogue = Some(saved));
         }
+    }
+
+    /// Waits until the catalogue has all that the leader lists now. A node that is alone cannot know that, so it waits for another.
+    pub(crate) async fn wait_for_present_catalogue(&self) -> Result<(), Failure> {
+        self.start_catalogue(&[]);
+        // Nobody sees a search at home, so it needs no four people.
+        let among_any = self.clone().with_weak_anonymity(true);
+        let changes = self.shared.catalogue.lock().changes.clone();
+        let loading = async {
+            among_any.ready().await?;
+            loop {
+                let changed = changes.notified();
+                if let Some(loaded) = self.shared.catalogue.lock().find_present_load() {
+                    return loaded;
+                }
+                changed.await;
+            }
+        };
+        among_any.wait_until_deadline(loading).await
     }
 
     /// Waits until the catalogue's first load has ended.
@@ -117,7 +123,7 @@ impl Handle {
     }
 }
 
-/// A live list of all publications: a stream of [`CatalogueEvent`]s. [`Handle::catalogue`] returns it.
+/// A live list of all publications: a stream of [`CatalogueEvent`]s. `Handle::follow_rows` returns it.
 ///
 /// A slow reader misses no change, but may see several as one. The stream ends when the node shuts down.
 pub struct Catalogue {
@@ -141,7 +147,7 @@ impl Catalogue {
         self.shared.catalogue.lock().rows.iter().map(|((subgroup, _), row)| row.to_hit(*subgroup)).collect()
     }
 
-    /// Encodes all publications for [`Handle::resume_catalogue`]. All members have the same, so the bytes say nothing about the user.
+    /// Encodes all publications for `Handle::resume_catalogue`. All members have the same, so the bytes say nothing about the user.
     pub fn save(&self) -> Vec<u8> {
         let copy = self.shared.catalogue.lock();
         let saved = SavedCatalogue::new(copy.rows.iter().map(|((subgroup, _), row)| (*subgroup, row.clone())));

@@ -32,8 +32,6 @@ pub(crate) enum Request {
     Clear(u16),
     /// Add an async range handler.
     AddRangeTask { task: RangeTask, reply: oneshot::Sender<Result<(), Failure>> },
-    /// Remove the range handlers that closures have set.
-    ClearRangeClosures,
     /// Ask the async range handlers whether they have data left.
     CheckLeftovers(oneshot::Sender<Result<LeftoverChecks, Failure>>),
     /// Subscribe to the node's facts, as they are after all earlier requests.

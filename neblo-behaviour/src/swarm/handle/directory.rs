@@ -32,7 +32,7 @@ pub enum DirectoryEvent {
     },
     /// Remove all rows from the index.
     RowsCleared,
-    /// Find the rows that match a query. Answer with [`Handle::directory_answer`](super::Handle::directory_answer) within a second.
+    /// Find the rows that match a query. Answer with `Handle::directory_answer` within a second.
     Asked {
         /// The search's number, for the answer.
         ask: u64,
@@ -166,7 +166,7 @@ impl DirectoryQueue {
 
 /// A stream of [`DirectoryEvent`]s, from which a leader's program keeps its index.
 ///
-/// [`Handle::directory`](super::Handle::directory) returns it. It ends when another listener replaces it, or when the node shuts down.
+/// `Handle::directory` returns it. It ends when another listener replaces it, or when the node shuts down.
 #[derive(Debug)]
 pub struct Directory {
     queue: Arc<DirectoryQueue>,

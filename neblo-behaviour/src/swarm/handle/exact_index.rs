@@ -1,8 +1,10 @@
-//! The index for programs without one of their own. It finds payloads that equal the query.
+//! The index for programs without one of their own. It finds a listener by its name, and all publications of a program by that one's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Finds rows whose payload equals the query. It stores hashes, so a row takes about 100 bytes.
+use super::payload::find_query;
+
+/// Finds rows whose payload equals the query, apart from a description. It stores hashes, so a row takes about 100 bytes.
 #[derive(Debug, Default)]
 pub struct ExactIndex {
     hashes: BTreeMap<u64, [u8; 32]>,
@@ -15,7 +17,7 @@ impl ExactIndex {
     /// Adds a row, or replaces the row with this number.
     pub fn insert(&mut self, row: u64, payload: &[u8]) {
         self.remove(row);
-        let hash = *blake3::hash(payload).as_bytes();
+        let hash = *blake3::hash(find_query(payload)).as_bytes();
         self.hashes.insert(row, hash);
         self.rows.insert((hash, row));
     }

@@ -35,7 +35,7 @@ impl Handle {
     /// It starts the [catalogue](Self::catalogue), and takes the rows whose payload contains `query`. [`Finder::with_catalogue`] sets
     /// another rule. Leaders get the query only if the catalogue is partial and [you allow that](Self::with_asking_leaders). Each then
     /// returns at most `limit` hits.
-    pub fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
+    pub(crate) fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
         let (queries, fits, excluded) = (vec![Query::new(query)], Box::new(fits), BTreeSet::new());
         let (find_server, round) = (Arc::new(|_: &Hit| None), Round::default());
         let search = Search { handle: self.clone(), queries, limit, fits, find_server, excluded, round };
@@ -43,28 +43,9 @@ impl Handle {
     }
 }
 
-/// Finds a publisher that answers, and another one when a stream breaks. [`Handle::find`] returns it.
+/// Finds a publisher that answers, and another one when a stream breaks. `Handle::find` returns it.
 ///
-/// It has no deadline. The caller repeats its steps for as long as it wants to wait:
-///
-/// ```no_run
-/// # use std::time::Duration;
-/// # use neblo_behaviour::{AnonymousStream, Failure, Handle};
-/// # async fn example(neblo: Handle) -> Result<AnonymousStream, Failure> {
-/// let mut finder = neblo.find(b"holiday".to_vec(), 20, |hit| hit.payload.starts_with(b"holiday"));
-/// loop {
-///     if !finder.has_next() {
-///         finder.look_up(Duration::from_secs(3)).await?;
-///         finder.collect().await;
-///     }
-///     match finder.connect(&[]).await {
-///         Some((_hit, Ok((stream, _)))) => return Ok(stream),
-///         None if finder.is_unknown() => return Err(Failure::NotFound),
-///         _ => tokio::time::sleep(Duration::from_millis(250)).await,
-///     }
-/// }
-/// # }
-/// ```
+/// It has no deadline. The caller repeats [`look_up`](Self::look_up) and [`connect`](Self::connect) for as long as it wants to wait.
 ///
 /// Subgroups take turns, so a leader gains little by answering first or by sending many hits.
 pub struct Finder {
@@ -114,7 +95,7 @@ impl Finder {
         self
     }
 
-    /// Takes those rows of the [catalogue](Handle::catalogue) that `matches` selects. It should select what a leader's index would.
+    /// Takes those rows of the catalogue that `matches` selects. It should select what a leader's index would.
     #[must_use]
     pub fn with_catalogue(mut self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Self {
         if let Some(query) = self.search.queries.last_mut() {
@@ -151,7 +132,7 @@ impl Finder {
     /// # Errors
     ///
     /// - [`PartialCatalogue`](Failure::PartialCatalogue): the catalogue is partial and has no hit, and the finder may not ask leaders.
-    /// - The failure of [`Handle::lookup`].
+    /// - The failure of `Handle::lookup`.
     pub async fn look_up(&mut self, window: Duration) -> Result<(), Failure> {
         let Round { tried, was_in_vain, .. } = &self.search.round;
         self.search.round = Round { window, was_in_vain: *was_in_vain || !tried.is_empty(), ..Round::default() };
@@ -205,7 +186,7 @@ impl Finder {
     }
 
     /// Opens a stream to the next hit, and to further ones if it is slow, as a [`Race`]. `early` is data as for
-    /// [`Handle::connect_early`]. Returns the hit that decided, or `None` if no hit is left.
+    /// `Handle::connect_early`. Returns the hit that decided, or `None` if no hit is left.
     ///
     /// A hit comes first again after it has worked, or if this node had no path.
     pub async fn connect(&mut self, early: &[u8]) -> Option<(Hit, Result<(AnonymousStream, bool), Failure>)> {

@@ -13,7 +13,7 @@ use crate::swarm::callbacks::{
     RegenerationHandler, RequestReceiver, Slot, TaskKind,
 };
 
-/// # Advanced: handlers
+/// # Handlers
 ///
 /// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
 /// [connections](crate::net).
@@ -43,10 +43,9 @@ use crate::swarm::callbacks::{
 /// - **Queues:** 64 messages, 64 requests and 64 items to forward wait for them. When a queue is full, messages are dropped, and the rest
 ///   fails as [`Overloaded`](Failure::Overloaded).
 /// - **Panics:** a handler that panics stays in use. Its message is lost, its request is refused, and traffic in transit passes unchanged.
-/// - **Sending:** a handler gets a [`Handle`]. [`try_send`](Self::try_send) and [`try_request`](Self::try_request) never block it.
+/// - **Sending:** a handler gets a [`Handle`]. It can wait for that one's calls with `futures::executor::block_on`.
 ///
-/// A receiver may also be a stream, which needs no thread: see [`message_receiver`](Self::message_receiver) and
-/// [`request_receiver`](Self::request_receiver).
+/// [`answer`](Self::answer) takes an async handler, which needs no thread.
 impl Handle {
     /// Sets the handler for messages that arrive at a port (`set_receiver_handler_UD` in the paper).
     ///
@@ -218,14 +217,5 @@ impl Handle {
         let runner = self.add_range_task(kind).await?;
         self.shared.spawn(runner.run(move |change| adapter.clone().call(change).boxed()).boxed());
         Ok(())
-    }
-
-    /// Removes the two handlers for ranges that the calls above have set. Waiting ranges count as complete.
-    ///
-    /// # Errors
-    ///
-    /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
-    pub async fn clear_range_handlers(&self) -> Result<(), Failure> {
-        self.submit(Request::ClearRangeClosures).await
     }
 }

@@ -16,8 +16,8 @@ use crate::swarm::stream::{AnonymousStream, OwnStream};
 
 /// Streams that wait for one listener. Further ones are refused.
 const MAX_INCOMING: usize = 32;
-/// Most publications with listeners.
-const MAX_LISTENERS: usize = 1_024;
+/// Most publications with listeners. A node announces no more.
+const MAX_LISTENERS: usize = 100_000;
 
 /// A stream that somebody opens to one of this node's publications. [`Incoming`] yields it.
 ///
@@ -51,7 +51,7 @@ impl IncomingStream {
         self.respond(false).await.map(|(stream, _)| stream)
     }
 
-    /// Accepts the stream like [`accept`](Self::accept), and also returns its [early data](super::Handle::connect_early). It is empty
+    /// Accepts the stream like [`accept`](Self::accept), and also returns its early data. It is empty
     /// if the other side sent none.
     ///
     /// Treat it as the first bytes of the stream: `Cursor::new(early).chain(&mut stream)` reads both, with the `Cursor` of `futures::io`.
@@ -84,7 +84,7 @@ impl IncomingStream {
 
 /// The streams that others open to this node's publications.
 ///
-/// [`Handle::incoming`](super::Handle::incoming) and [`Handle::incoming_to`](super::Handle::incoming_to) return it. It ends when another
+/// `Handle::incoming` and `Handle::incoming_to` return it. It ends when another
 /// listener replaces it, or when the node shuts down.
 #[derive(Debug)]
 pub struct Incoming {

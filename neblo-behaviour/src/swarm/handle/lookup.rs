@@ -50,34 +50,32 @@ pub(super) enum Otherwise {
     End,
 }
 
-/// # Advanced: asking the leaders
-///
-/// Leaders read these queries. The [`catalogue`](Self::catalogue) keeps them at home.
 impl Handle {
     /// Sends a query to all leaders, anonymously. Returns a stream of their hits, which ends after `window`.
     ///
     /// Each leader returns at most `limit` hits. The last event of the stream reports a failure, if there is one.
-    pub fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
+    pub(crate) fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {
         self.start_lookup(query, limit, window, allow_weak, None)
     }
 
-    /// Returns a handle whose searches send their query to all leaders if the catalogue is [partial](CatalogueState::Partial).
+    /// Returns a handle whose [searches](Self::search) also ask all leaders if the catalogue is partial. That happens in networks with more
+    /// than about 100,000 rows, or 40 MB of them.
     ///
-    /// The leaders then read the query, but do not learn who asks. It holds for [`search`](Self::search), [`find`](Self::find),
-    /// [`dial_name`](Self::dial_name), and [`open`](Self::open) with a name. The paper's paths have no catalogue, so there all of them ask.
+    /// The leaders read the program's name, but no word, and do not learn who asks. Each lists up to 256 publications, so some may be
+    /// missing. The paper's paths have no catalogue, so there every search asks.
     #[must_use]
     pub fn with_asking_leaders(mut self, allow: bool) -> Self {
         self.asks_leaders = allow;
         self
     }
 
-    /// Finds publications in the [catalogue](Self::catalogue), and returns them like [`lookup`](Self::lookup). `matches` gets each
+    /// Finds publications in the catalogue, and returns them like [`lookup`](Self::lookup). `matches` gets each
     /// row, so it should be quick.
     ///
     /// The first search starts the catalogue, and waits for it until the handle's deadline. If the catalogue is
     /// [partial](CatalogueState::Partial), its hits are followed by [`PartialCatalogue`](Failure::PartialCatalogue). Leaders get the query
     /// only [if you allow that](Self::with_asking_leaders). They may send hits that do not match.
-    pub fn search(
+    pub(crate) fn search_rows(
         &self,
         query: Vec<u8>,
         limit: u16,
@@ -157,7 +155,7 @@ impl Handle {
 
 /// A stream of [`LookupEvent`]s. The last one is `Ended` or `Failed`.
 ///
-/// [`Handle::lookup`](super::Handle::lookup) returns it. Up to 64 events wait for your program, and further hits are dropped. Dropping the
+/// `Handle::lookup` returns it. Up to 64 events wait for your program, and further hits are dropped. Dropping the
 /// stream cancels the lookup.
 #[must_use = "a lookup starts when it is polled"]
 pub struct Lookup {

@@ -41,7 +41,7 @@ impl Handle {
     /// # Errors
     ///
     /// - [`NoBootstrap`](Failure::NoBootstrap): no known peer let this node join.
-    /// - [`OutdatedPeers`](Failure::OutdatedPeers): the same, and some of them [must upgrade](Self::list_outdated_peers).
+    /// - [`OutdatedPeers`](Failure::OutdatedPeers): the same, and some of them [must upgrade](crate::swarm::Details::outdated_peers).
     /// - [`AlreadySubscribed`](Failure::AlreadySubscribed): the node has joined, or is joining.
     /// - [`Left`](Failure::Left): the program called [`leave`](Self::leave) meanwhile.
     /// - [`Invalid`](Failure::Invalid): an address names no peer, or the node cannot work in this swarm. The text says why.
@@ -62,15 +62,6 @@ impl Handle {
         self.join(known_peers, |token, peers| Command::Rejoin { token, known: peers }).await
     }
 
-    /// Creates a ring now, and joins the ring of the known peers once one of them answers. Returns this node's overlay address.
-    ///
-    /// # Errors
-    ///
-    /// The same as for [`subscribe`](Self::subscribe).
-    pub async fn create_ring(&self, known_peers: Vec<Multiaddr>) -> Result<OverlayAddr, Failure> {
-        self.join(known_peers, |token, peers| Command::CreateRing { token, known: peers }).await
-    }
-
     async fn join(
         &self,
         known_peers: Vec<Multiaddr>,
@@ -86,8 +77,8 @@ impl Handle {
 
     /// Ends a program: closes all [connections](crate::net), waits while their bytes move, and then [leaves](Self::leave) the network.
     ///
-    /// `Ok` means that all bytes that the program has written have arrived, and that the rows of all withdrawn publications are gone. That
-    /// includes dropped [offers](super::Offer). Streams that are still open break.
+    /// `Ok` means that all bytes that the program has written have arrived, and that the rows of all withdrawn publications are gone.
+    /// Streams that are still open break.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Sends messages and requests to overlay addresses, and receives them as streams.
+//! Sends messages and requests to overlay addresses.
 
 use std::time::Duration;
 
@@ -7,12 +7,11 @@ use libp2p_identity::PeerId;
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{Command, Failure, HandlerKind, Recipients, Token};
 
-use super::receivers::Jobs;
-use super::{Handle, Messages, Pending, Request, Requests, ResponseHandle};
+use super::{Handle, Pending, Request, Requests, ResponseHandle};
 use crate::swarm::callbacks::{JobQueue, Reader, Slot};
 use crate::swarm::queue::Turn;
 
-/// # Advanced: messages to overlay addresses
+/// # Messages to overlay addresses
 ///
 /// **All members must run your program,** because any of them may own an address. In a circle that also has `neblo` programs, use
 /// [connections](crate::net).
@@ -25,15 +24,9 @@ use crate::swarm::queue::Turn;
 /// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), neblo_behaviour::Failure> {
 /// use std::time::Duration;
 ///
-/// use futures::StreamExt;
 /// use neblo_behaviour::OverlayAddr;
 ///
-/// let mut requests = neblo.request_receiver(2000).await?; // on all nodes
-/// tokio::spawn(async move {
-///     while let Some((request, responder)) = requests.next().await {
-///         responder.respond(Some(request.payload)); // an echo
-///     }
-/// });
+/// tokio::spawn(neblo.answer(2000, async |request| Some(request)).await?); // an echo, on all nodes
 ///
 /// let to = OverlayAddr::from("ann");
 /// let response = neblo.request(1, 2000, to, b"hello".to_vec(), Duration::from_secs(5)).await?;
@@ -93,40 +86,7 @@ impl Handle {
         self.shared.queues.requests.start_in_turn(&[], copies, self.deadline).await
     }
 
-    /// Sends a message like [`send`](Self::send), but never waits. It suits handlers. Among too few people, the node keeps the message
-    /// until this handle's deadline.
-    ///
-    /// # Errors
-    ///
-    /// [`LimitReached`](Failure::LimitReached) if 256 such calls wait for the node.
-    pub fn try_send(
-        &self,
-        recipients: impl Into<Recipients>,
-        port: u16,
-        to: OverlayAddr,
-        payload: Vec<u8>,
-    ) -> Result<(), Failure> {
-        let (token, recipients) = (self.shared.next_number(), recipients.into());
-        self.try_submit(Request::Notify(self.create_message(token, recipients, port, to, payload)))
-    }
 
-    /// Sends a request like [`request`](Self::request), but never waits. It suits handlers.
-    ///
-    /// # Errors
-    ///
-    /// [`LimitReached`](Failure::LimitReached) if 256 such calls wait for the node.
-    pub fn try_request(
-        &self,
-        recipients: impl Into<Recipients>,
-        port: u16,
-        to: OverlayAddr,
-        payload: Vec<u8>,
-        timeout: Duration,
-    ) -> Result<ResponseHandle, Failure> {
-        let (request, response) = self.create_request(recipients.into(), port, to, payload, timeout, None);
-        self.try_submit(request)?;
-        Ok(response)
-    }
 
     fn create_message(
         &self,
@@ -172,17 +132,6 @@ impl Handle {
         (Request::Run { token, command, pending: Pending::Response { reply, _turn: turn } }, response)
     }
 
-    /// Returns a stream of the messages that arrive at a port.
-    ///
-    /// Up to 64 messages wait for your program. After that, the neighbour with the most waiting messages loses one.
-    ///
-    /// # Errors
-    ///
-    /// [`Invalid`](Failure::Invalid): the port is below 1,024, or has such a receiver already.
-    pub async fn message_receiver(&self, port: u16) -> Result<Messages, Failure> {
-        self.receive(Slot { port, kind: HandlerKind::MessageReceiver }).await.map(Messages)
-    }
-
     /// Returns a stream of the requests that arrive at a port, each with a [`Responder`](crate::Responder).
     ///
     /// Up to 64 requests wait for your program. After that, one of the neighbour with the most waiting requests fails as
@@ -191,12 +140,11 @@ impl Handle {
     /// # Errors
     ///
     /// [`Invalid`](Failure::Invalid): the port is below 1,024, or has such a receiver already.
-    pub async fn request_receiver(&self, port: u16) -> Result<Requests, Failure> {
-        self.receive(Slot { port, kind: HandlerKind::RequestReceiver }).await.map(Requests)
-    }
-
-    async fn receive(&self, slot: Slot) -> Result<Jobs, Failure> {
-        let jobs = Jobs { id: self.shared.next_number(), queue: JobQueue::default(), shared: self.shared.clone() };
-        self.register(slot, Reader::Stream(jobs.id, jobs.queue.clone())).await.map(|()| jobs)
+    pub(crate) async fn request_receiver(&self, port: u16) -> Result<Requests, Failure> {
+        let requests =
+            Requests { id: self.shared.next_number(), queue: JobQueue::default(), shared: self.shared.clone() };
+        let slot = Slot { port, kind: HandlerKind::RequestReceiver };
+        self.register(slot, Reader::Stream(requests.id, requests.queue.clone())).await?;
+        Ok(requests)
     }
 }

@@ -3,15 +3,15 @@
 //! | a program | in |
 //! |---|---|
 //! | joins and leaves a network | `membership`, `ready`, `known_peers` |
-//! | listens for connections, and dials | `crate::net` |
+//! | publishes, searches, listens and dials | `crate::net` |
 //! | posts to a circle, and reads its posts | `crate::topic`, `posts` |
-//! | serves a name or link, and opens others | `service`, `service_link`, `open` |
+//! | names its listeners, and reaches those of others | `payload`, `open` |
 //! | publishes in its gossipsub | `crate::gossip`, `exits` |
 //! | finds a publisher that answers | `finder`, `race` |
 //! | sends messages, and answers them | `questions`, `messages`, `response`, `receivers`, `handlers` |
-//! | announces, searches and connects | `publications`, `offer`, `lookup`, `incoming` |
+//! | announces rows, searches them and connects | `publications`, `offer`, `lookup`, `incoming` |
 //! | serves without hiding | `visibility` |
-//! | lists all publications | `catalogue` |
+//! | lists all rows | `catalogue` |
 //! | keeps an index, in case its node leads | `directory`, `exact_index` |
 //! | reads the node's state | `watcher`, `state`, `status` |
 //! | takes back invitations to its circle | `circle` |
@@ -30,8 +30,6 @@ mod state;
 mod watcher;
 
 mod posts;
-
-mod service;
 
 mod open;
 
@@ -63,10 +61,10 @@ mod exact_index;
 mod exits;
 mod incoming;
 mod known_peers;
+mod payload;
 mod race;
 mod receivers;
 mod response;
-mod service_link;
 
 use std::fmt;
 use std::sync::Arc;
@@ -83,10 +81,10 @@ pub use self::finder::{Finder, Found};
 pub use self::incoming::{Incoming, IncomingStream};
 pub use self::lookup::Lookup;
 pub use self::offer::Offer;
+pub use self::payload::MAX_DESCRIPTION;
 pub use self::race::Race;
-pub use self::receivers::{Messages, Requests};
+pub use self::receivers::Requests;
 pub use self::response::ResponseHandle;
-pub use self::service::Service;
 pub use self::state::State;
 pub use self::watcher::{Snapshot, States, Watcher};
 
@@ -95,8 +93,8 @@ pub(crate) use self::directory::DirectoryQueue;
 pub(crate) use self::exits::ExitEvent;
 pub(crate) use self::incoming::IncomingQueues;
 pub(crate) use self::membership::{FAREWELL_TIMEOUT, group_by_peer};
-pub(crate) use self::service::NO_EXPIRY;
-pub(crate) use self::service_link::check_name;
+pub(crate) use self::offer::NO_EXPIRY;
+pub(crate) use self::payload::{Namespace, check_name};
 pub(crate) use self::watcher::{Facts, Sleeps};
 
 use super::callbacks::Unanswered;
@@ -114,20 +112,22 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// because the node works only then. If none does, each call fails within two minutes, most of them as
 /// [`NotPolled`](crate::Failure::NotPolled).
 ///
-/// Each job has one way. The other methods are advanced.
-///
 /// | to | call |
 /// |---|---|
-/// | join a network, and leave it | [`subscribe`](Self::subscribe), [`shutdown`](Self::shutdown) |
-/// | accept connections, or open one | [`listen`](Self::listen), [`dial`](Self::dial) |
-/// | find the other instances of your program | [`watch_listeners`](Self::watch_listeners) |
-/// | post to a whole circle, and read | [`topic`](Self::topic) |
-/// | publish for a search of your own, and find | [`offer`](Self::offer), [`catalogue`](Self::catalogue) |
-/// | ask the owner of an overlay address, and answer | [`ask`](Self::ask), [`answer`](Self::answer) |
-/// | publish in your own gossipsub, anonymously | [`gossip::Behaviour`](crate::gossip::Behaviour) |
-/// | keep values on the ring | [`Store`](crate::store::Store) |
-/// | go on among fewer than four people, whom the user trusts | [`allow_weak_anonymity`](Self::allow_weak_anonymity) |
-/// | follow the node's state | [`states`](Self::states), or [`watch`](Self::watch) for members and sleeps too |
+/// | join a network, and leave it | [`subscribe`](Self::subscribe), [`rejoin`](Self::rejoin), [`add_known_peers`](Self::add_known_peers), [`shutdown`](Self::shutdown), [`leave`](Self::leave) |
+/// | publish, search and download | [`offer`](Self::offer), [`search`](Self::search), [`catalogue`](Self::catalogue), [`dial`](Self::dial) |
+/// | serve under a name, and find those who do | [`listen`](Self::listen), [`listen_with`](Self::listen_with), [`watch_listeners`](Self::watch_listeners) |
+/// | post to a whole circle | [`topic`](Self::topic), [`hold_posts`](Self::hold_posts), [`attach_post_storage`](Self::attach_post_storage) |
+/// | ask the owner of an address on the ring | [`ask`](Self::ask), [`ask_copies`](Self::ask_copies), [`answer`](Self::answer) |
+/// | send on the ring, without waiting for an answer | [`send`](Self::send), [`request`](Self::request) |
+/// | handle that traffic on a thread | [`set_message_receiver`](Self::set_message_receiver), [`set_request_receiver`](Self::set_request_receiver), [`set_message_forwarder`](Self::set_message_forwarder), [`set_request_forwarder`](Self::set_request_forwarder), [`set_response_forwarder`](Self::set_response_forwarder), [`clear_handlers`](Self::clear_handlers) |
+/// | keep your own data on the ring | [`handle_ranges`](Self::handle_ranges), [`set_migration_handler`](Self::set_migration_handler), [`set_regeneration_handler`](Self::set_regeneration_handler), [`address`](Self::address), [`owns`](Self::owns) |
+/// | follow the node | [`states`](Self::states), [`ready`](Self::ready), [`status`](Self::status), [`details`](Self::details), [`relayed_bytes`](Self::relayed_bytes), [`clock`](Self::clock) |
+/// | go on among fewer than four people | [`allow_weak_anonymity`](Self::allow_weak_anonymity), [`refuse_weak_anonymity`](Self::refuse_weak_anonymity) |
+/// | change the calls of one handle | [`with_deadline`](Self::with_deadline), [`with_resume_timeout`](Self::with_resume_timeout), [`with_dial_pause`](Self::with_dial_pause), [`with_asking_leaders`](Self::with_asking_leaders), [`with_weak_anonymity`](Self::with_weak_anonymity), [`without_anonymity`](Self::without_anonymity) |
+///
+/// The [`Store`](crate::store::Store), [`gossip::Behaviour`](crate::gossip::Behaviour) and the module [`circle`](super::circle) take a
+/// handle too.
 ///
 /// Dropping a future or a stream from this page cancels its work. When the behaviour is gone, all calls return
 /// [`Failure::Closed`](crate::Failure::Closed).

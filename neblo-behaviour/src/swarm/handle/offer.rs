@@ -5,10 +5,13 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use neblo_protocol::interface::{Announcement, Failure, PublicationId};
+use neblo_protocol::interface::{Announcement, Command, Failure, PublicationId};
 
 use super::Handle;
 use crate::swarm::offers::OfferState;
+
+/// The row of a listener has no last day. The node renews it for as long as it listens.
+pub(crate) const NO_EXPIRY: u32 = u32::MAX;
 
 impl Handle {
     /// Keeps a publication announced until you drop the returned [`Offer`].
@@ -16,8 +19,8 @@ impl Handle {
     /// You may call it before the node has joined a network. The node tries again after each failure. Below four people, it neither
     /// announces nor serves the publication, unless the user has agreed to [weak anonymity](Self::allow_weak_anonymity).
     ///
-    /// Several offers of one publication count as one, which ends with the last. Do not also [`withdraw`](Self::withdraw) it.
-    pub fn offer(&self, announcement: Announcement) -> Offer {
+    /// Several offers of one publication count as one, which ends with the last.
+    pub(crate) fn offer_row(&self, announcement: Announcement) -> Offer {
         let id = announcement.id();
         self.shared.offers.lock().add(
             id,
@@ -27,6 +30,27 @@ impl Handle {
         );
         self.shared.waker.wake();
         Offer { id, handle: self.clone() }
+    }
+
+    /// Offers a row once the network is ready, and waits until others can find it.
+    pub(crate) async fn offer_when_ready(&self, announcement: Announcement) -> Result<Offer, Failure> {
+        self.wait_until_deadline(async {
+            self.ready().await?;
+            let offer = self.offer_row(announcement);
+            offer.wait_until_held(self.deadline).await.map(|()| offer)
+        })
+        .await
+    }
+
+    /// Waits for something that needs anonymous paths. At the handle's deadline, it fails with what the node lacks.
+    pub(crate) async fn wait_until_deadline<T>(
+        &self,
+        waiting: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        match self.clock().timeout(self.deadline, waiting).await {
+            Ok(result) => result,
+            Err(_) => Err(self.explain_timeout(self.allows_weak()).await),
+        }
     }
 
     /// Says whether a listener decides when a publication pauses. Its open connections resume through the publication.
@@ -59,7 +83,7 @@ impl Handle {
     }
 }
 
-/// A publication that stays announced. [`Handle::offer`] returns it. Dropping it withdraws the publication, and
+/// A publication that stays announced. `Handle::offer_row` returns it. Dropping it withdraws the publication, and
 /// [`Handle::shutdown`] waits until its row is gone.
 #[must_use = "dropping an offer withdraws it"]
 pub struct Offer {
@@ -69,8 +93,18 @@ pub struct Offer {
 
 impl Offer {
     /// Lets its row stay in a circle's catalogue when it is dropped. A row that went with its program would name that program's node.
-    pub(crate) fn linger(&self) {
+    pub fn linger(&self) {
         self.handle.shared.offers.lock().find(self.id).into_iter().for_each(|wanted_offer| wanted_offer.lingers = true);
+    }
+
+    /// Removes the row, although it may linger. Returns once the leader has confirmed that.
+    pub(crate) async fn withdraw(self) -> Result<(), Failure> {
+        let (handle, publication) = (self.handle.clone(), self.id);
+        if let Some(wanted_offer) = handle.shared.offers.lock().find(publication) {
+            wanted_offer.lingers = false;
+        }
+        drop(self);
+        handle.wait_until_unlisted(|token| Command::Withdraw { token, publication }).await
     }
 
     /// Returns the id of the publication. Streams to it carry this id.
@@ -98,7 +132,7 @@ impl Offer {
     ///
     /// # Errors
     ///
-    /// The same as for [`Handle::announce`].
+    /// All failures of [`Handle::ready`]. [`Invalid`](Failure::Invalid) if the payload is longer than 8 KiB.
     #[doc(alias("indexed"))]
     pub async fn wait_until_held(&self, patience: Duration) -> Result<(), Failure> {
         let began = self.handle.clock().now();
@@ -114,10 +148,7 @@ impl Offer {
             wanted_offer.register(cx.waker());
             Poll::Pending
         });
-        match self.handle.clock().timeout(self.handle.deadline, held).await {
-            Ok(held) => held,
-            Err(_) => Err(self.handle.explain_timeout(self.handle.allows_weak()).await),
-        }
+        self.handle.wait_until_deadline(held).await
     }
 }
 

@@ -28,7 +28,7 @@ impl Handle {
     /// Returns the time of the last batch that this holder has released, if it has done so in this run.
     ///
     /// A program that holds other things for batches lets them appear when this changes. The node has then checked its clock.
-    pub fn find_last_batch(&self) -> Option<SystemTime> {
+    pub(crate) fn find_last_batch(&self) -> Option<SystemTime> {
         self.shared.posts.lock().last_batch.map(to_system_time)
     }
 

@@ -76,7 +76,7 @@ impl Handle {
     ///
     /// - [`NotSubscribed`](Failure::NotSubscribed): this node has not joined a network.
     /// - [`TooWeak`](Failure::TooWeak): fewer than four people were online until the deadline.
-    /// - [`OutdatedPeers`](Failure::OutdatedPeers): they were four, but some [must upgrade](Self::list_outdated_peers).
+    /// - [`OutdatedPeers`](Failure::OutdatedPeers): they were four, but some [must upgrade](crate::swarm::Details::outdated_peers).
     /// - [`NoReceiver`](Failure::NoReceiver): the owner does not answer on this port.
     /// - [`Refused`](Failure::Refused): the owner's handler returned `None`.
     /// - [`Invalid`](Failure::Invalid): the port is below 1,024, or the question is longer than 64 KiB.

@@ -39,7 +39,7 @@ impl Race {
 
     /// Connects to the publisher of `first`. After each second without a stream, it also tries the hit that `next` returns.
     ///
-    /// `connect` opens a stream, for example with [`Handle::connect`](super::Handle::connect). The result is the first stream with its
+    /// `connect` opens a stream, for example with `Handle::connect`. The result is the first stream with its
     /// hit, or a failure when no attempt is left. The first race lasts 3 s at most. Each failure gives the next race more time, up to
     /// 25 s.
     pub async fn run<T, F>(

@@ -44,8 +44,8 @@ impl Handle {
         self.trust.holds(&self.shared.crowd.lock().company)
     }
 
-    /// Returns a handle with another time limit than a minute for [`ready`](Self::ready), [`serve`](Self::serve), [`open`](Self::open),
-    /// [`ask`](Self::ask) and [`announce`](Self::announce).
+    /// Returns a handle with another time limit than a minute for the calls that wait for the network, such as [`offer`](Self::offer),
+    /// [`search`](Self::search), [`dial`](Self::dial) and [`ask`](Self::ask).
     #[must_use]
     pub fn with_deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
@@ -53,7 +53,7 @@ impl Handle {
     }
 
     /// Returns the time limit of this handle's calls.
-    pub fn deadline(&self) -> Duration {
+    pub(crate) fn deadline(&self) -> Duration {
         self.deadline
     }
 

@@ -6,7 +6,7 @@ use libp2p_identity::PeerId;
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{Answer, Command, Details, Failure, Ownership, Status};
 
-use super::{Handle, Request};
+use super::Handle;
 use crate::swarm::clock::Clock;
 
 /// # State of the node
@@ -59,39 +59,24 @@ impl Handle {
         }
     }
 
-    /// Makes the node prefer these first relays. Pass those of the last [`Event::FirstRelays`](crate::Event::FirstRelays) after a
-    /// restart.
-    ///
-    /// # Errors
-    ///
-    /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
-    pub async fn prefer_relays(&self, relays: Vec<(OverlayAddr, PeerId)>) -> Result<(), Failure> {
-        self.submit(Request::Notify(Command::PreferRelays { relays })).await
-    }
-
     /// Returns the node's clock. Code that takes its time from here also runs on the virtual clock of a test.
     pub fn clock(&self) -> &Clock {
         &self.shared.clock
     }
 
     /// Returns how many seconds the network's clock is ahead of this computer's, or a negative number if it is behind.
-    pub fn clock_ahead(&self) -> i64 {
+    pub(crate) fn clock_ahead(&self) -> i64 {
         self.shared.clock_ahead.load(Ordering::Relaxed)
     }
 
-    /// Lists the peers that must upgrade. This node has refused them within the last hour, because their release is too old.
-    ///
-    /// A circle needs 0.2.6 or a later one. An open network with anonymous paths needs a later one. So does a node that should carry
-    /// [hidden messages](Self::ask): it is listed once a call has failed for lack of it.
-    ///
-    /// It lists only peers that this node has asked for a link, and members of its circle. Any stranger could claim such a release.
-    pub fn list_outdated_peers(&self) -> Vec<PeerId> {
+    /// Returns the same as `Details::outdated_peers`, without waiting.
+    pub(crate) fn list_outdated_peers(&self) -> Vec<PeerId> {
         self.shared.outdated_peers.lock().list(self.shared.now())
     }
 
     /// Returns how many bytes a second this node relays at most now, or `None` without a limit. The node measures its line, and gives
     /// relaying a part of it.
-    pub fn relay_rate(&self) -> Option<u64> {
+    pub(crate) fn relay_rate(&self) -> Option<u64> {
         self.shared.limiter.rate()
     }
 

@@ -17,16 +17,16 @@ use crate::swarm::{crowd::Trust, offers::Anonymity};
 ///
 /// ```no_run
 /// # async fn example(neblo: neblo_behaviour::Handle) -> Result<(), neblo_behaviour::Failure> {
-/// let service = neblo.without_anonymity().serve("clock", async |stream| drop(stream)).await?;
+/// let listener = neblo.without_anonymity().listen("clock").await?;
 /// # Ok(())
 /// # }
 /// ```
 impl Handle {
-    /// Returns a handle whose services, offers and streams do not hide this node. The leader and the other end's last relay see it.
+    /// Returns a handle whose listeners, publications and connections do not hide this node. The leader and the other end's last relay see it.
     ///
     /// Its messages, requests and questions take the direct route, among any number of people. The next node reads them, and sees this one.
     ///
-    /// The other end stays hidden. So does all that this node does through other handles, and so do lookups.
+    /// The other end stays hidden. So does all that this node does through other handles, and so do searches.
     #[must_use]
     pub fn without_anonymity(self) -> Self {
         Self { is_open: true, trust: Trust::Everybody, ..self }
@@ -38,7 +38,7 @@ impl Handle {
     /// # Errors
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
-    pub async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
+    pub(crate) async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
         self.submit(Request::Notify(Command::AvoidFirstRelays { peers })).await
     }
 

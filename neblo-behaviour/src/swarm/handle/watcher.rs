@@ -98,7 +98,7 @@ impl Facts {
     }
 }
 
-/// Reads a node's [`Snapshot`], and waits for changes. [`Handle::watch`] returns it. Each clone notices changes by itself.
+/// Reads a node's [`Snapshot`], and waits for changes. `Handle::watch` returns it. Each clone notices changes by itself.
 #[derive(Clone, Debug)]
 pub struct Watcher {
     facts: watch::Receiver<Facts>,
@@ -115,7 +115,7 @@ impl Watcher {
     }
 
     /// Waits for a change since the last wait. The node's paths, its number of successors, the states of its
-    /// [offers](super::Offer::state), the holders of posts and the [network's clock](Handle::clock_ahead) count too.
+    /// [offers](super::Offer::state), the holders of posts and the network's clock count too.
     ///
     /// # Errors
     ///
@@ -146,12 +146,12 @@ impl Watcher {
     }
 
     /// Returns the other members, whom a consent may name.
-    pub(crate) fn company(&self) -> Company {
+    pub fn company(&self) -> Company {
         self.inspect_crowd(|crowd| crowd.company.clone())
     }
 
     /// Returns whether too few are online to hide the node, whatever its user has agreed to.
-    pub(crate) fn has_too_few(&self) -> bool {
+    pub fn has_too_few(&self) -> bool {
         self.inspect_crowd(|crowd| crowd.too_few.is_some())
     }
 
@@ -169,20 +169,10 @@ impl Watcher {
 impl Handle {
     /// Returns a [`Watcher`] for the node's members, readiness and sleeps. A task that waits on it does not wake while nothing changes.
     ///
-    /// ```
-    /// # neblo_testing::run(async |net| {
-    /// # let members = net.start_circle(4).await;
-    /// # let neblo = members[1].handle();
-    /// let mut watcher = neblo.watch().await.unwrap();
-    /// let snapshot = watcher.wait_for(|snapshot| snapshot.members.len() >= 4).await.unwrap();
-    /// println!("{}", snapshot.state);
-    /// # });
-    /// ```
-    ///
     /// # Errors
     ///
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
-    pub async fn watch(&self) -> Result<Watcher, Failure> {
+    pub(crate) async fn watch(&self) -> Result<Watcher, Failure> {
         let (reply, answer) = oneshot::channel();
         self.submit(Request::Watch(reply)).await?;
         Ok(self.create_watcher(self.wait_briefly(answer).await?))

@@ -11,8 +11,7 @@ use super::session::Session;
 
 /// An encrypted stream between two programs that do not know each other.
 ///
-/// [`Handle::open`](crate::Handle::open) returns it, and the handler of [`Handle::serve`](crate::Handle::serve) gets it. Read and
-/// write it like a TCP stream:
+/// It ends when one of its relays leaves. Read and write it like a TCP stream:
 ///
 /// - **Writing:** bytes leave when 16 KiB are together, or when you call `flush`.
 /// - **Closing:** `close` waits until the other side has read everything. You can still read afterwards.

@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 
 use neblo_protocol::address::{AddrRange, OverlayAddr};
-use neblo_protocol::interface::{Command, Event, Failure, Migration, Passage, Passing, PublicationId, RangeWork, Role};
+use neblo_protocol::interface::{Command, Event, Failure, Migration, Passage, Passing, RangeWork, Role};
 
 use super::*;
 use crate::swarm::{Handle, LookupEvent, Transit};
@@ -36,8 +36,7 @@ fn work_without_a_handler_is_done_at_once() {
         let mut nodes = [start(&net).await];
         let handle = nodes[0].behaviour().handle();
         while_running(&mut nodes, async {
-            handle.set_migration_handler(|_: &Handle, _: Migration| ()).await.unwrap();
-            handle.clear_range_handlers().await.unwrap();
+            drop(handle.handle_ranges(async |_| Ok::<_, Failure>(())).await.unwrap());
             // Commands run in order.
             assert_eq!(handle.clear_handlers(2_000).await, Ok(()));
             assert!(handle.set_message_receiver(2_000, |_: &Handle, _| ()).await.is_ok());
@@ -46,7 +45,7 @@ fn work_without_a_handler_is_done_at_once() {
         work(&mut nodes[0], 1, RangeWork::Migration(MIGRATION));
         run(&mut nodes, |nodes| list_commands(&mut nodes[0]).contains(&"done 1".to_owned())).await;
         let commands = list_commands(&mut nodes[0]);
-        assert_eq!(commands[..2], ["set Some(true) Some(false)", "set Some(false) Some(false)"]);
+        assert_eq!(commands[..2], ["set Some(true) Some(true)", "set Some(false) Some(false)"]);
         assert!(commands.contains(&"2000 MessageReceiver true".to_owned()));
     });
 }
@@ -102,13 +101,13 @@ fn no_call_waits_for_a_swarm_that_nobody_polls() {
         let node = start(&net).await;
         let mut handle = node.behaviour().handle();
         handle.polled_within = Duration::from_millis(100);
-        assert_eq!(handle.message_receiver(2_000).await.err(), Some(Failure::NotPolled));
+        assert_eq!(handle.request_receiver(2_000).await.err(), Some(Failure::NotPolled));
         assert_eq!(handle.set_migration_handler(|_: &Handle, _: Migration| ()).await, Err(Failure::NotPolled));
         assert_eq!(handle.subscribe(vec![]).await, Err(Failure::NotPolled));
         assert_eq!(handle.leave().await, Err(Failure::NotPolled));
         assert_eq!(handle.status().await.err(), Some(Failure::NotPolled));
         assert_eq!(handle.owns(OverlayAddr(5)).await.err(), Some(Failure::NotPolled));
-        assert_eq!(handle.withdraw(PublicationId([0; 32])).await, Err(Failure::NotPolled));
+        assert_eq!(handle.finish_work().await.unwrap_err().downcast().ok(), Some(Failure::NotPolled));
         assert_eq!(handle.send(1, 2_000, OverlayAddr(5), vec![]).await, Err(Failure::NotPolled));
         let response = handle.request(1, 2_000, OverlayAddr(5), vec![], Duration::ZERO).await.unwrap();
         assert_eq!(response.wait().await, Err(Failure::NotPolled));

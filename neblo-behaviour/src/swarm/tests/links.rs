@@ -172,7 +172,7 @@ fn an_outdated_stranger_gets_no_link_and_is_listed_only_once_the_node_wants_one(
         assert_eq!(nodes[1].behaviour().handle().list_outdated_peers(), []);
 
         send(&mut nodes[1], &peers[0], Lane::Urgent, nudge());
-        assert_eq!(nodes[1].behaviour().handle().list_outdated_peers(), [peers[0].peer]);
+        assert_eq!(nodes[1].behaviour().details().outdated_peers, [peers[0].peer]);
     });
 }
 

@@ -1,11 +1,11 @@
-//! `Handle::offer` with a script that answers its commands.
+//! `Handle::offer_row` with a script that answers its commands.
 
 use futures::FutureExt;
 use neblo_protocol::interface::{Announcement, Answer, Command, Event as NodeEvent, Failure, Purpose};
 
 use super::open::{answer, next_command};
 use super::*;
-use crate::swarm::OfferState;
+use crate::swarm::offers::OfferState;
 
 fn announcement() -> Announcement {
     Announcement { secret: [9; 32], payload: b"clock".to_vec(), expiry_day: 40_000 }
@@ -22,7 +22,7 @@ async fn answer_announcement(nodes: &mut [Swarm<Behaviour>], with: Answer) -> bo
 fn an_offer_outlasts_failures_and_broken_paths_until_it_is_dropped() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
-        let offer = nodes[0].behaviour().handle().offer(announcement());
+        let offer = nodes[0].behaviour().handle().offer_row(announcement());
         assert_eq!(offer.state(), OfferState::Announcing);
         let too_weak = Failure::TooWeak { members: 2 };
         for _ in 0..2 {
@@ -55,16 +55,16 @@ fn two_offers_of_one_publication_count_as_one() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
         let handle = nodes[0].behaviour().handle();
-        let strict = handle.offer(announcement());
+        let strict = handle.offer_row(announcement());
         answer_announcement(&mut nodes, Answer::Failed(Failure::TooWeak { members: 2 })).await;
-        let weak = handle.clone().with_weak_anonymity(true).offer(announcement());
+        let weak = handle.clone().with_weak_anonymity(true).offer_row(announcement());
         assert_eq!(weak.state(), OfferState::Announcing);
         drop(strict);
         assert!(answer_announcement(&mut nodes, Answer::Announced(weak.id())).await);
         assert_eq!(weak.state(), OfferState::Held);
 
         // Commands keep their order, so a withdrawal would come first.
-        let _other = handle.offer(Announcement { secret: [8; 32], ..announcement() });
+        let _other = handle.offer_row(Announcement { secret: [8; 32], ..announcement() });
         assert!(matches!(next_command(&mut nodes).await, Command::Announce { .. }));
     });
 }
@@ -74,12 +74,12 @@ fn an_offer_says_when_it_is_late_and_when_its_node_has_stopped() {
     neblo_testing::run(async |net| {
         let node = start(&net).await;
         let handle = node.behaviour().handle();
-        let late = handle.clone().with_deadline(Duration::ZERO).offer(announcement());
-        let offer = handle.offer(announcement());
+        let late = handle.clone().with_deadline(Duration::ZERO).offer_row(announcement());
+        let offer = handle.offer_row(announcement());
         net.advance(Duration::from_millis(1)).await;
         assert_eq!((late.state(), offer.state()), (OfferState::Failed(Failure::NoPath), OfferState::Announcing));
         let (held, ()) = futures::join!(offer.wait_until_held(Duration::MAX), async { drop(node) });
         assert_eq!(held, Err(Failure::Closed));
-        assert_eq!(handle.offer(announcement()).state(), OfferState::Failed(Failure::Closed));
+        assert_eq!(handle.offer_row(announcement()).state(), OfferState::Failed(Failure::Closed));
     });
 }

@@ -1,4 +1,4 @@
-//! `Handle::open` and `Handle::find` with a script that answers their commands.
+//! `Handle::open_by_key` and `Handle::find` with a script that answers their commands.
 
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::codec::Blob;
@@ -42,7 +42,7 @@ fn pretend_ready(nodes: &mut [Swarm<Behaviour>]) {
 fn ask_leaders(nodes: &[Swarm<Behaviour>]) -> Handle {
     let handle = nodes[0].behaviour().handle();
     let mut catalogue = handle.shared.catalogue.lock();
-    catalogue.is_followed = true;
+    (catalogue.is_started, catalogue.is_followed) = (true, true);
     catalogue.set_state(CatalogueState::Partial);
     handle.clone().with_asking_leaders(true)
 }
@@ -66,7 +66,7 @@ fn a_service_that_has_moved_opens_while_its_former_path_is_silent() {
         let mut incoming = nodes[1].behaviour().handle().incoming();
         let (secret, key) = SwarmKeys::new(Keypair::generate_ed25519()).generate(&mut rand::rng());
         let handle = nodes[0].behaviour().handle();
-        let opening = tokio::spawn(async move { handle.open_key("clock", key).await });
+        let opening = tokio::spawn(async move { handle.open_by_key(b"clock".to_vec(), key, &[]).await });
 
         pretend_ready(&mut nodes);
         let Command::Lookup { token: lookup, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
@@ -99,7 +99,7 @@ fn a_service_whose_only_stream_fails_is_looked_up_again() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
         let handle = ask_leaders(&nodes);
-        tokio::spawn(async move { handle.open("clock").await });
+        tokio::spawn(async move { handle.open_by_key(b"clock".to_vec(), [7; 32], &[]).await });
         pretend_ready(&mut nodes);
         for _ in 0..2 {
             let Command::Lookup { token, .. } = next_command(&mut nodes).await else { panic!("no lookup") };
@@ -116,7 +116,7 @@ fn a_link_is_searched_by_its_key_first_and_then_by_its_name() {
     neblo_testing::run(async |net| {
         let mut nodes = [start(&net).await];
         let handle = ask_leaders(&nodes);
-        let opening = tokio::spawn(async move { handle.open_key("clock", [7; 32]).await });
+        let opening = tokio::spawn(async move { handle.open_by_key(b"clock".to_vec(), [7; 32], &[]).await });
         pretend_ready(&mut nodes);
         // A leader is silent in the first round, so only the other four count.
         for answered in [1, 2, 2, 2, 2] {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use libp2p::gossipsub::{IdentTopic, MessageAuthenticity};
 use libp2p::swarm::NetworkBehaviour;
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::{OverlayAddr, gossip};
 
 use super::*;
@@ -109,7 +110,7 @@ fn what_names_a_node_shares_no_path_and_no_key_with_what_hides_it() {
             listeners.push(node.handle().listen("hidden").await.unwrap());
             listeners.push(node.handle().clone().without_anonymity().listen("open").await.unwrap());
         }
-        let catalogue = nodes[0].handle().catalogue();
+        let catalogue = nodes[0].handle().follow_rows();
         net.wait_until(async || catalogue.list().len() == 3 * nodes.len()).await;
         let keys: BTreeSet<_> = catalogue.list().iter().map(|row| row.key).collect();
         assert_eq!(keys.len(), 3 * nodes.len());

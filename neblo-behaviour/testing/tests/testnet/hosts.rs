@@ -282,11 +282,9 @@ async fn folder_and_ports_are_free_after_a_leave() {
     let (founder, _) = start(open(&dirs[0], 1).found_as(name_network(), "Chess").unwrap()).await;
     let (member, _) = start(open(&dirs[1], 2).accept(&invite(&founder)).unwrap()).await;
     let [server, caller] = [&founder, &member].map(|host| host.handle().clone().with_weak_anonymity(true));
-    tokio::spawn(
-        server.serve("wait", async |_stream| std::future::pending::<std::io::Result<()>>().await).await.unwrap(),
-    );
+    let listener = server.listen("wait").await.unwrap();
     // The program still holds a stream of the QUIC connection.
-    let _stream = caller.open("wait").await.unwrap();
+    let _stream = caller.dial(listener.address()).await.unwrap().open_stream().await.unwrap();
     let before = member.addresses();
     member.leave().await;
     let after = open(&dirs[1], 2).start().await.unwrap().addresses();

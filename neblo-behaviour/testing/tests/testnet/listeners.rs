@@ -1,8 +1,8 @@
 //! A listener waits for people, pauses among few, is found by its name, and does not give its node away.
 
 use futures::StreamExt;
+use neblo_behaviour::internal::{Announcement, HandleExt, OfferState};
 use neblo_behaviour::net::{Address, ListenOptions, Listener, ListenerEvent, Pause, Stream};
-use neblo_behaviour::swarm::{Announcement, OfferState};
 use neblo_testing::Member;
 
 use super::*;
@@ -100,8 +100,9 @@ fn a_consent_holds_only_while_no_later_member_is_online() {
         let (lea, ann) = (&members[0], &members[1]);
         ann.handle().allow_weak_anonymity().await.unwrap();
         let address = start_echo_with(ann, "echo", ListenOptions::default()).await;
-        tokio::spawn(ann.handle().serve("single", async |_| ()).await.unwrap());
-        let open = async |caller: &Member| caller.handle().clone().with_weak_anonymity(true).open("single").await;
+        let single = ann.handle().offer("echo", "single").await.unwrap();
+        let open =
+            async |caller: &Member| caller.handle().clone().with_weak_anonymity(true).dial(single.address()).await;
         open(lea).await.unwrap();
 
         let eve = net.add_member(lea).await;
@@ -124,12 +125,12 @@ fn below_four_publications_pause_and_can_still_be_withdrawn() {
         let (ann, eve) = (members[0].handle().clone(), members[1].handle().clone());
         let describe = |number| Announcement { secret: [number; 32], payload: vec![number], expiry_day: u32::MAX };
         tokio::spawn(ann.incoming().for_each(async |stream| drop(stream.accept().await)));
-        let offer = ann.offer(describe(1));
-        ann.announce(describe(2), false).await.unwrap();
-        let withdrawn = ann.announce(describe(3), false).await.unwrap();
-        net.wait_until(async || eve.catalogue().list().len() == 3).await;
+        let offer = ann.offer_row(describe(1));
+        let _second = ann.offer_row(describe(2));
+        let withdrawn = ann.offer_row(describe(3));
+        net.wait_until(async || eve.follow_rows().list().len() == 3).await;
         let count_answers = async || {
-            let hits = eve.catalogue().list();
+            let hits = eve.follow_rows().list();
             let answers = futures::future::join_all(hits.iter().map(|hit| eve.connect(hit, true))).await;
             answers.iter().flatten().count()
         };
@@ -138,9 +139,9 @@ fn below_four_publications_pause_and_can_still_be_withdrawn() {
         members[3].stop().await;
         net.advance(MINUTE).await;
         assert_eq!(offer.state(), OfferState::Failed(Failure::TooWeak { members: 3 }));
-        assert_eq!((eve.catalogue().list().len(), count_answers().await), (3, 0));
-        ann.withdraw(withdrawn).await.unwrap();
-        net.wait_until(async || eve.catalogue().list().len() == 2).await;
+        assert_eq!((eve.follow_rows().list().len(), count_answers().await), (3, 0));
+        drop(withdrawn);
+        net.wait_until(async || eve.follow_rows().list().len() == 2).await;
 
         members[3].restart().await;
         net.wait_until(async || offer.state() == OfferState::Held && count_answers().await == 2).await;

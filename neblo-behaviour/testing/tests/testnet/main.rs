@@ -27,7 +27,8 @@ mod withdrawals;
 
 use std::time::Duration;
 
-use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
+use futures::{AsyncReadExt, AsyncWriteExt, FutureExt, StreamExt};
+use neblo_behaviour::net::HitEvent;
 use neblo_behaviour::{Failure, Handle};
 use neblo_testing::{Node, Testnet, run, run_seeds};
 
@@ -39,18 +40,20 @@ fn read_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect("a whole number"))
 }
 
-/// Offers a service that says hello.
+/// Offers a publication that says hello.
 async fn serve_greeting(server: &Handle) {
-    let service = server.serve("greet", async |mut stream| {
-        stream.write_all(b"hello").await?;
-        stream.close().await
+    let mut listener = server.offer("tests", "greet").await.unwrap();
+    tokio::spawn(async move {
+        while let Ok(mut stream) = listener.accept_stream().await {
+            stream.write_all(b"hello").await.unwrap();
+        }
     });
-    tokio::spawn(service.await.unwrap());
 }
 
 async fn expect_greeting(caller: &Handle) {
     let mut greeting = String::new();
-    caller.open("greet").await.unwrap().read_to_string(&mut greeting).await.unwrap();
+    let Some(HitEvent::Added(hit)) = caller.catalogue("tests").unwrap().next().await else { panic!("no greeter") };
+    caller.dial(&hit).await.unwrap().open_stream().await.unwrap().read_to_string(&mut greeting).await.unwrap();
     assert_eq!(greeting, "hello");
 }
 

@@ -9,6 +9,7 @@ use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt, SubstreamBox};
 use libp2p::core::transport::{DialOpts, ListenerId, PortUse, TransportEvent};
 use libp2p::swarm::{SwarmEvent, dummy};
 use libp2p::{Multiaddr, Swarm, Transport};
+use neblo_behaviour::internal::HandleExt;
 use neblo_testing::Machine;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use futures::StreamExt;
-use neblo_behaviour::swarm::{Announcement, CatalogueState, DirectoryEvent, LookupEvent};
+use neblo_behaviour::internal::{AddressExt, Announcement, CatalogueState, DirectoryEvent, HandleExt, LookupEvent};
+use neblo_behaviour::net::Address;
 use neblo_testing::Member;
 
 use super::*;
@@ -30,7 +31,7 @@ fn collect_queries(members: &[Member]) -> Queries {
 
 /// Returns the number of hits for a payload.
 async fn search(handle: &Handle, payload: &'static [u8]) -> Result<usize, Failure> {
-    let mut lookup = handle.search(payload.to_vec(), 20, 5 * SECOND, move |row| *row.payload == *payload);
+    let mut lookup = handle.search_rows(payload.to_vec(), 20, 5 * SECOND, move |row| *row.payload == *payload);
     let mut count = 0;
     while let Some(event) = lookup.next().await {
         match event {
@@ -55,17 +56,17 @@ fn each_first_search_starts_the_catalogue_and_tells_no_leader() {
         let queries = collect_queries(&members);
         let nodes: Vec<_> = members.iter().map(Member::handle).collect();
         serve_greeting(nodes[0]).await;
-        let _listener = nodes[0].listen("lawyer").await.unwrap();
+        let listener = nodes[0].listen("lawyer").await.unwrap();
         net.advance(10 * SECOND).await;
 
         assert_eq!(search(nodes[1], b"lawyer").await, Ok(1));
         assert_eq!(search(nodes[1], b"doctor").await, Ok(0));
         assert_eq!(find(nodes[2], b"lawyer").await, Ok(1));
         assert_eq!(find(nodes[2], b"doctor").await, Ok(0));
-        nodes[3].dial_name("lawyer").await.unwrap();
-        assert_eq!(nodes[4].dial_name("doctor").await.err(), Some(Failure::NotFound));
+        nodes[3].dial(listener.address()).await.unwrap();
+        assert_eq!(nodes[4].search("tests", "doctor").await, Ok(Vec::new()));
         expect_greeting(nodes[5]).await;
-        assert_eq!(nodes[6].open_key("doctor", [9; 32]).await.err(), Some(Failure::NotFound));
+        assert_eq!(nodes[6].dial(&Address::new([9; 32], None)).await.err(), Some(Failure::NotFound));
         assert_eq!(*queries.lock().unwrap(), Vec::<Vec<u8>>::new());
     });
 }
@@ -84,23 +85,24 @@ fn a_partial_catalogue_fails_a_search_unless_it_may_ask_leaders() {
         let members = net.start_circle(5).await;
         let queries = collect_queries(&members);
         let ann = members[1].handle();
-        let catalogue = ann.catalogue();
+        let catalogue = ann.follow_rows();
         // These rows have more bytes than a catalogue holds.
         let mut offers = Vec::new();
         for nth in 0..5_500_u32 {
             let payload = [&nth.to_be_bytes()[..], &[0; 8_000]].concat();
             let announcement = Announcement { secret: [7; 32], payload, expiry_day: u32::MAX };
-            offers.push(members[nth as usize % members.len()].handle().offer(announcement));
+            offers.push(members[nth as usize % members.len()].handle().offer_row(announcement));
         }
         net.wait_until(async || catalogue.state() == CatalogueState::Partial).await;
 
         assert_eq!(search(ann, b"doctor").await, Err(Failure::PartialCatalogue));
         assert_eq!(find(ann, b"doctor").await, Err(Failure::PartialCatalogue));
-        assert_eq!(ann.dial_name("doctor").await.err(), Some(Failure::PartialCatalogue));
-        assert_eq!(ann.open("doctor").await.err(), Some(Failure::PartialCatalogue));
-        assert_eq!(ann.open_key("doctor", [9; 32]).await.err(), Some(Failure::NotFound));
+        assert_eq!(ann.search("tests", "doctor").await, Err(Failure::PartialCatalogue));
+        assert_eq!(ann.dial(&Address::new([9; 32], None)).await.err(), Some(Failure::NotFound));
         assert_eq!(*queries.lock().unwrap(), Vec::<Vec<u8>>::new());
 
+        assert_eq!(ann.clone().with_asking_leaders(true).search("tests", "doctor").await, Ok(Vec::new()));
+        assert_eq!(*queries.lock().unwrap(), [b"offer\0tests\0"]);
         assert_eq!(search(&ann.clone().with_asking_leaders(true), b"doctor").await, Ok(0));
         assert!(queries.lock().unwrap().contains(&b"doctor".to_vec()));
     });

@@ -2,6 +2,7 @@
 
 use futures::StreamExt;
 use neblo_behaviour::State;
+use neblo_behaviour::internal::HandleExt;
 use neblo_host::{Error, Host, JoinCode};
 use neblo_testing::Member;
 
@@ -117,7 +118,7 @@ fn a_node_that_wakes_is_ready_only_with_what_it_has_missed() {
     run_seeds(0..4, async |net| {
         let members = net.start_circle(5).await;
         let sleeper = &members[net.seed() as usize];
-        let catalogue = sleeper.handle().catalogue();
+        let catalogue = sleeper.handle().follow_rows();
         wait_for_state(sleeper.handle(), is_ready_with(5)).await;
         sleeper.stall(90 * SECOND);
         net.advance(30 * SECOND).await;
@@ -204,7 +205,7 @@ fn a_member_is_ready_and_sure_that_nobody_offers_something_only_while_its_leader
     run(async |net| {
         let nodes = net.start_nodes(6).await;
         let member = nodes[5].handle();
-        let _catalogue = member.catalogue();
+        let _catalogue = member.follow_rows();
         net.advance(MINUTE).await;
         let is_ready = async || member.status().await.unwrap().ready;
         assert!(is_ready().await && is_told_that_nobody_offers(member).await);

@@ -2,6 +2,7 @@
 
 use std::sync::mpsc;
 
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::{Ask, OverlayAddr, Responder};
 
 use super::*;

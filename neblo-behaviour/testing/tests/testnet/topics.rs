@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use data_encoding::BASE64URL_NOPAD;
 use futures::{StreamExt, stream};
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::topic::{BatchSchedule, Cursor, MAX_POST, Posts, Topic, TopicEvent, WithdrawalToken};
 use neblo_host::{Builder, Folder, Host};
 use neblo_testing::Member;

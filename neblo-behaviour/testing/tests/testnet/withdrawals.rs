@@ -1,6 +1,6 @@
 //! `Ok` from `withdraw` and `shutdown` means that the row is gone.
 
-use neblo_behaviour::swarm::{Announcement, OfferState};
+use neblo_behaviour::internal::{Announcement, HandleExt, OfferState};
 use neblo_testing::Member;
 
 use super::*;
@@ -30,11 +30,10 @@ fn the_row_is_gone_when_withdraw_returns() {
     run(async |net| {
         let members = start_circle(&net).await;
         for publisher in [members[1].handle().clone(), members[1].handle().clone().without_anonymity()] {
-            let id = publisher.announce(mistake(), false).await.unwrap();
+            let listener = publisher.offer("tests", "a mistake").await.unwrap();
             assert_eq!(count_rows(&members[0]).await, 1);
-            publisher.withdraw(id).await.unwrap();
+            listener.withdraw().await.unwrap();
             assert_eq!(count_rows(&members[0]).await, 0);
-            publisher.withdraw(id).await.unwrap();
         }
     });
 }
@@ -44,14 +43,12 @@ fn withdraw_fails_until_the_line_is_back() {
     run(async |net| {
         let members = start_circle(&net).await;
         let ann = members[1].handle();
-        let id = ann.announce(mistake(), false).await.unwrap();
+        let listener = ann.offer("tests", "a mistake").await.unwrap();
         net.isolate(&members[1]);
-        for _ in 0..2 {
-            assert_eq!(ann.withdraw(id).await, Err(Failure::StillListed));
-        }
+        assert_eq!(listener.withdraw().await, Err(Failure::StillListed));
         assert_eq!(count_rows(&members[0]).await, 1);
         net.reconnect(&members[1]);
-        ann.clone().with_deadline(10 * MINUTE).withdraw(id).await.unwrap();
+        ann.clone().with_deadline(10 * MINUTE).finish_work().await.unwrap();
         for member in &members {
             assert_eq!(count_rows(member).await, 0);
         }
@@ -63,7 +60,7 @@ fn shutdown_waits_for_a_dropped_offer_and_fails_without_a_line() {
     for has_line in [true, false] {
         run(async |net| {
             let members = start_circle(&net).await;
-            let offer = members[1].handle().offer(mistake());
+            let offer = members[1].handle().offer_row(mistake());
             offer.wait_until_held(MINUTE).await.unwrap();
             if !has_line {
                 net.isolate(&members[1]);
@@ -80,15 +77,27 @@ fn shutdown_waits_for_a_dropped_offer_and_fails_without_a_line() {
 fn the_row_of_an_earlier_run_goes_only_with_its_announcement() {
     run(async |net| {
         let mut members = start_circle(&net).await;
-        let id = members[1].handle().announce(mistake(), false).await.unwrap();
+        let _listener = members[1].handle().offer("tests", "a mistake").await.unwrap();
         members[1].kill();
         members[1].restart().await;
         let ann = members[1].handle();
         ann.ready().await.unwrap();
-        assert!(matches!(ann.withdraw(id).await, Err(Failure::Invalid(_))));
-        ann.announce(mistake(), false).await.unwrap();
-        ann.withdraw(id).await.unwrap();
+        assert_eq!(ann.search("tests", "mistake").await.unwrap().len(), 1);
+        ann.offer("tests", "a mistake").await.unwrap().withdraw().await.unwrap();
         assert_eq!(count_rows(&members[0]).await, 0);
+    });
+}
+
+#[test]
+fn a_listener_that_pauses_is_not_withdrawn_and_says_so() {
+    run(async |net| {
+        let members = start_circle(&net).await;
+        let listener = members[1].handle().offer("tests", "a mistake").await.unwrap();
+        members[3].stop().await;
+        members[4].stop().await;
+        net.advance(MINUTE).await;
+        assert_eq!(listener.withdraw().await, Err(Failure::TooWeak { members: 3 }));
+        assert_eq!(members[2].handle().search("tests", "mistake").await.unwrap().len(), 1);
     });
 }
 
@@ -97,7 +106,7 @@ fn an_expired_offer_is_not_held() {
     run(async |net| {
         let members = start_circle(&net).await;
         let ann = members[1].handle();
-        let offer = ann.offer(Announcement { expiry_day: ann.clock().unix_day(), ..mistake() });
+        let offer = ann.offer_row(Announcement { expiry_day: ann.clock().unix_day(), ..mistake() });
         offer.wait_until_held(MINUTE).await.unwrap();
         let until_midnight = 86_400 - ann.clock().unix_seconds() % 86_400;
         let until_midnight = i64::try_from(until_midnight).unwrap();

@@ -1,6 +1,6 @@
 //! The addresses of listeners, and the callers that can reach them.
 
-use neblo_behaviour::internal::AddressExt;
+use neblo_behaviour::internal::{AddressExt, HandleExt};
 
 use super::*;
 
@@ -33,11 +33,10 @@ fn an_unlisted_listener_shows_no_name_and_needs_its_whole_address() {
         let (server, caller) = (nodes[1].handle(), nodes[2].handle());
         let mut listed = server.listen("listed").await.unwrap();
         let mut unlisted = server.listen_with("unlisted", ListenOptions::default().unlisted()).await.unwrap();
-        assert_works(&caller.dial_name("listed").await.unwrap(), &listed.accept().await.unwrap()).await;
+        assert_works(&caller.dial(listed.address()).await.unwrap(), &listed.accept().await.unwrap()).await;
         assert_works(&caller.dial(unlisted.address()).await.unwrap(), &unlisted.accept().await.unwrap()).await;
-        assert_eq!(caller.dial_name("unlisted").await.unwrap_err(), Failure::NotFound);
 
-        let catalogue = nodes[3].handle().catalogue();
+        let catalogue = nodes[3].handle().follow_rows();
         net.wait_until(async || catalogue.list().len() == 2).await;
         let hidden = catalogue.list().into_iter().find(|hit| *hit.payload != *b"listed").unwrap();
         assert!(!hidden.payload.windows(6).any(|part| part == b"listed"));
@@ -72,14 +71,12 @@ fn an_open_run_does_not_show_the_hidden_address() {
         let nodes = net.start_nodes(5).await;
         let hidden = nodes[1].handle();
         let open = hidden.clone().without_anonymity();
-        for options in [ListenOptions::default(), ListenOptions::default().unlisted()] {
+        let plain = ListenOptions::default;
+        for options in [plain(), plain().unlisted(), plain().with_description("a file")] {
             let first = hidden.listen_with("test", options.clone()).await.unwrap();
             let second = open.listen_with("test", options).await.unwrap();
             assert_ne!(first.address().key(), second.address().key());
         }
-        let first = hidden.serve("clock", async |_| ()).await.unwrap();
-        let second = open.serve("clock", async |_| ()).await.unwrap();
-        assert_ne!(first.link(), second.link());
     });
 }
 
@@ -104,7 +101,7 @@ fn a_listener_resumes_only_connections_that_it_knows() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
         let (_listener, caller, callee) = connect(nodes[1].handle(), nodes[2].handle()).await;
-        let catalogue = nodes[3].handle().catalogue();
+        let catalogue = nodes[3].handle().follow_rows();
         net.wait_until(async || catalogue.list().len() == 1).await;
         let (mut stream, _) = nodes[3].handle().connect_early(&catalogue.list()[0], false, EARLY).await.unwrap();
         send_password(&mut stream, &[0; 16]).await.unwrap();

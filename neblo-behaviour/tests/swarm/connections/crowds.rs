@@ -194,14 +194,15 @@ fn a_link_keeps_only_32_streams_that_nobody_reads() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
         let (cut, mut cuts) = tokio::sync::mpsc::channel(64);
-        let service = nodes[1].handle().serve("flood", async move |mut stream| {
-            while stream.write_all(&[7; 16_000]).await.is_ok() {}
-            cut.send(()).await
-        });
-        tokio::spawn(service.await.unwrap());
+        let (_offer, streams) = open_raw(nodes[1].handle(), nodes[2].handle(), 35).await;
         let mut unread = Vec::new();
-        for _ in 0..35 {
-            unread.push(nodes[2].handle().open("flood").await.unwrap());
+        for [near, mut far] in streams {
+            let cut = cut.clone();
+            unread.push(near);
+            tokio::spawn(async move {
+                while far.write_all(&[7; 16_000]).await.is_ok() {}
+                cut.send(()).await
+            });
         }
         net.advance(60 * SECOND).await;
         assert!(cuts.len() >= 3 && cuts.len() < 35, "{}", cuts.len());

@@ -99,9 +99,10 @@ fn a_connection_keeps_its_share_beside_a_stream_that_fills_the_relays() {
     run(async |net| {
         let members = start_slow_circle(&net).await;
         let (_listener, caller, callee) = connect(members[1].handle(), members[2].handle()).await;
-        tokio::spawn(members[1].handle().serve("raw", async |stream| pour(stream).await.map(drop)).await.unwrap());
-        let counts =
-            [start_download(&caller, &callee).await, start_counting(members[2].handle().open("raw").await.unwrap())];
+        let (_offer, mut streams) = open_raw(members[1].handle(), members[2].handle(), 1).await;
+        let [near, far] = streams.remove(0);
+        tokio::spawn(pour(far));
+        let counts = [start_download(&caller, &callee).await, start_counting(near)];
         net.advance(10 * SECOND).await;
         counts.iter().for_each(|bytes| bytes.store(0, Relaxed));
         net.advance(20 * SECOND).await;

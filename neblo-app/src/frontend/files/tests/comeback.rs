@@ -1,5 +1,6 @@
 //! Shows what a watching member learns when a service comes back, as the threat model says.
 
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::net::{Address, ListenOptions, Listener};
 
 use super::{friends::Friends, *};
@@ -40,7 +41,7 @@ fn a_listener_returns_with_its_node_and_a_lost_port_says_that_it_waits() {
             }
             net.advance(MINUTE).await;
             let watcher = friends[1].handle();
-            let count_rows = || watcher.catalogue().list().len();
+            let count_rows = || watcher.follow_rows().list().len();
             assert_eq!(count_rows(), if were_all_off { 0 } else { 2 });
 
             owner = start(4, &codes[4]).await;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use futures::StreamExt;
 use libp2p::identity::ed25519::Keypair;
 
+use neblo_behaviour::internal::HandleExt;
+
 use super::stand_in::{Circle, CountedContent};
 use super::*;
 use crate::{
@@ -58,7 +60,7 @@ fn a_publisher_keeps_its_row_until_a_keeper_shows_the_right_bytes() {
         let note = circle.dir.path().join("note");
         fs::write(&note, "calm").unwrap();
         circle.user.publish(&note).await.unwrap();
-        let catalogue = circle.stand_in.handle().catalogue();
+        let catalogue = circle.stand_in.handle().follow_rows();
         net.wait_until(async || !catalogue.list().is_empty()).await;
         let leased = catalogue.list().remove(0).payload;
         let lease = Lease::read(&leased, &Metadata::decode(&leased).unwrap()).unwrap();
@@ -172,7 +174,7 @@ fn a_followed_link_never_leads_back_to_an_older_version() {
             version
         });
         for (version, is_followed) in [(second, true), (first, false), (third, true)] {
-            net.wait_until(async || circle.user.handle().catalogue().list().is_empty()).await;
+            net.wait_until(async || circle.user.handle().follow_rows().list().is_empty()).await;
             let _row = circle.offer(|_| version.encode().unwrap()).await;
             let link = FollowLink { network: circle.network().to_owned(), key: signer.key(), is_unlisted: false };
             let latest = circle.user.node().service().downloads.find_latest(link, false).await;

@@ -1,6 +1,6 @@
 //! Tests that the words of a search stay at home while a member overfills the catalogue.
 
-use neblo_behaviour::swarm::{Announcement, CatalogueState};
+use neblo_behaviour::internal::{Announcement, CatalogueState, HandleExt};
 
 use super::*;
 
@@ -18,12 +18,12 @@ fn a_search_in_a_partial_catalogue_asks_leaders_only_if_that_is_allowed() {
         let file = dir.path().join("holiday.txt");
         fs::write(&file, "calm").unwrap();
         let link = nodes[1].publish(&file).await.unwrap();
-        let catalogue = nodes[2].handle().catalogue();
+        let catalogue = nodes[2].handle().follow_rows();
         let mut offers = Vec::new();
         for nth in 0..5_500_u32 {
             let payload = [&nth.to_be_bytes()[..], &[0; 8_000]].concat();
             let announcement = Announcement { secret: [7; 32], payload, expiry_day: u32::MAX };
-            offers.push(nodes[nth as usize % nodes.len()].handle().offer(announcement));
+            offers.push(nodes[nth as usize % nodes.len()].handle().offer_row(announcement));
         }
         net.wait_until(async || catalogue.state() == CatalogueState::Partial).await;
 

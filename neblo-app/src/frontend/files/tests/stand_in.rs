@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use neblo_behaviour::swarm::{Announcement, Incoming, Offer};
+use neblo_behaviour::internal::{Announcement, HandleExt, Incoming, Offer};
 
 use super::*;
 use crate::{
@@ -59,8 +59,8 @@ impl<'a> Circle<'a> {
     pub(super) async fn offer(&self, write: impl FnOnce(&[u8; 32]) -> Vec<u8>) -> Offer {
         let blank = Announcement { secret: rand::random(), payload: Vec::new(), expiry_day: u32::MAX };
         let key = blank.key();
-        let offer = self.stand_in.handle().offer(Announcement { payload: write(&key), ..blank });
-        self.net.wait_until(async || self.user.handle().catalogue().list().iter().any(|hit| hit.key == key)).await;
+        let offer = self.stand_in.handle().offer_row(Announcement { payload: write(&key), ..blank });
+        self.net.wait_until(async || self.user.handle().follow_rows().list().iter().any(|hit| hit.key == key)).await;
         offer
     }
 }

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use neblo_behaviour::{OverlayAddr, swarm::Hit};
+use neblo_behaviour::OverlayAddr;
+use neblo_behaviour::internal::Hit;
 use neblo_protocol::Blob;
 use parking_lot::RwLock;
 use tempfile::TempDir;

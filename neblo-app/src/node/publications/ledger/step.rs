@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use neblo_behaviour::swarm::Hit;
+use neblo_behaviour::internal::Hit;
 use rand::Rng;
 
 use super::{

@@ -13,13 +13,14 @@ const PROBED: &str = "
     client Connection: open_stream
     client Listener: ready
     client Topic: post post_later withdraw withdraw_later
-    behaviour Handle: ready dial dial_name open listen serve offer announce connect connect_early lookup send ask without_anonymity
+    behaviour Handle: ready dial listen offer search send ask without_anonymity
     behaviour Connection: open_stream
-    behaviour Listener: ready
+    behaviour Listener: ready withdraw
     behaviour Transport: new
     behaviour Topic: post post_later withdraw withdraw_later
-    behaviour Offer: wait_until_held
-    behaviour Finder: connect
+    internal Handle: offer_row connect connect_early lookup
+    internal Offer: wait_until_held
+    internal Finder: connect
 ";
 
 /// These reach other members only through one of those above.
@@ -28,11 +29,9 @@ const BUILT_ON_PROBED: &str = "
     app Files: publish get search unpublish
     app Service: publish publish_bytes get search unpublish expose unexpose connect
     client Node: listen_with
-    behaviour Handle: listen_with open_key open_key_early find search ask_copies request try_request try_send
+    behaviour Handle: listen_with ask_copies request
     behaviour ResponseHandle: test wait
     behaviour Store: get put delete
-    behaviour Finder: look_up collect
-    behaviour Race: run
     behaviour Connector: new
     behaviour Behaviour: new with_options
     behaviour Author: publish
@@ -41,10 +40,10 @@ const BUILT_ON_PROBED: &str = "
 /// The threat model names these as exceptions.
 const EXCEPTIONS: &str = "
     neblo: keep
-    behaviour Handle: withdraw with_weak_anonymity
-    behaviour Handle: answer owns message_receiver request_receiver handle_ranges
+    behaviour Handle: with_weak_anonymity
+    behaviour Handle: answer owns handle_ranges
     behaviour Handle: set_message_forwarder set_message_receiver set_request_forwarder set_request_receiver set_response_forwarder
-    behaviour Handle: set_migration_handler set_regeneration_handler clear_handlers clear_range_handlers
+    behaviour Handle: set_migration_handler set_regeneration_handler clear_handlers
     behaviour Forwarder: forward
     behaviour MessageReceiver: receive
     behaviour RequestReceiver: receive
@@ -59,8 +58,9 @@ const MEMBERSHIP: &str = "
     app Files: found join join_circle invite remove leave
     host Builder: start start_with start_with_fn
     host Host: join leave shutdown unsubscribe close close_code remove accept_addresses accept_addresses_of
-    behaviour Handle: subscribe rejoin create_ring add_known_peers leave shutdown remove_code add_removal add_closing
-    behaviour Handle: directory directory_answer hold_posts
+    behaviour Handle: subscribe rejoin add_known_peers leave shutdown
+    behaviour circle: remove_code
+    behaviour Handle: hold_posts
 ";
 
 /// These ask no other member, or only take what a probed call has let in.
@@ -77,15 +77,13 @@ const LOCAL: &str = "
     client Topic: list_posts
     host ActivityWatch: pause wait_for_change
     host Host: handle describe_circle find_code list_codes wait_until_stopped
-    behaviour Handle: address status details states watch describe_circle list_outdated_peers relay_rate relayed_bytes clock clock_ahead
-    behaviour Handle: deadline with_deadline with_asking_leaders with_dial_pause with_resume_timeout allow_weak_anonymity refuse_weak_anonymity
-    behaviour Handle: catalogue resume_catalogue watch_listeners topic find_last_batch attach_post_storage
-    behaviour Handle: prefer_relays avoid_first_relays incoming incoming_to
+    behaviour circle: describe
+    behaviour Handle: address status details states relayed_bytes clock
+    behaviour Handle: with_deadline with_asking_leaders with_dial_pause with_resume_timeout allow_weak_anonymity refuse_weak_anonymity
+    behaviour Handle: catalogue watch_listeners topic attach_post_storage
     behaviour Behaviour: handle
     behaviour Connection: accept_stream close wait_until_closed
     behaviour Listener: accept accept_stream
-    behaviour IncomingStream: accept accept_early refuse
-    behaviour Watcher: changed wait_for
     behaviour Interval: tick
 ";
 
@@ -128,4 +126,10 @@ fn every_command_and_public_call_has_its_reason() {
     let calls = ["app", "behaviour", "client", "host"].into_iter().flat_map(list_calls);
     let forgotten: Vec<_> = commands.chain(calls).filter(|name| !known.contains(name)).collect();
     assert!(forgotten.is_empty(), "give these a probe, or say why they need none: {forgotten:?}");
+}
+
+#[test]
+fn a_handle_has_at_most_45_methods() {
+    let calls = list_calls("behaviour");
+    assert!(calls.iter().filter(|call| call.starts_with("behaviour Handle::")).count() <= 45);
 }

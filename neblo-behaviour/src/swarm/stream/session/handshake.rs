@@ -23,7 +23,7 @@ const MAX_MESSAGE: usize = 96;
 const PAYLOAD: usize = 48;
 /// Bytes of the ticket in the payload. They are zero if the requester does not know it.
 const TICKET_PART: usize = 8;
-/// Largest early data of [`Handle::connect_early`](crate::Handle::connect_early), in bytes.
+/// Largest early data of `Handle::connect_early`, in bytes.
 pub const MAX_EARLY_DATA: usize = PAYLOAD - TICKET_PART - 1;
 
 /// A stream's name at the publisher.

@@ -102,7 +102,7 @@ fn a_node_without_room_for_relays_says_so() {
         join(&cramped, all.first()).await;
         let is_short = || matches!(read_state(&cramped), State::TooFewRelays { obstacle: Obstacle::NoRoom, .. });
         net.wait_until(async || is_short()).await;
-        let failure = cramped.handle().open("anything").await.unwrap_err();
+        let failure = cramped.handle().listen("anything").await.unwrap_err();
         assert!(matches!(failure, Failure::TooFewRelays { relays: 0 | 1, .. }), "{failure}");
         assert!(read_state(&cramped).to_string().contains("raise their limits"));
         expect_calls(&all).await;

@@ -65,21 +65,18 @@ async fn expect_answers_with(all: &[Application], allows_weak: bool) {
     }
 }
 
-/// Lets each node serve under a name of its own, and call the next one.
+/// Lets each node listen, and call the next one.
 async fn expect_calls(all: &[Application]) {
-    for (number, application) in all.iter().enumerate() {
-        let (handle, name) = (application.handle(), format!("service {number}"));
-        let service = handle.serve(&name, async |mut stream| {
-            stream.write_all(b"hello").await?;
-            stream.close().await
-        });
-        tokio::spawn(service.await.unwrap());
+    let mut listeners = Vec::new();
+    for application in all {
+        listeners.push(application.handle().listen("service").await.unwrap());
     }
-    for (number, application) in all.iter().enumerate() {
-        let name = format!("service {}", (number + 1) % all.len());
-        let mut greeting = String::new();
-        let stream = application.handle().with_deadline(20 * SECOND).open(&name).await;
-        stream.unwrap_or_else(|failure| panic!("{name}: {failure}")).read_to_string(&mut greeting).await.unwrap();
+    listeners.rotate_left(1);
+    for (application, listener) in all.iter().zip(&mut listeners) {
+        let connection = application.handle().with_deadline(20 * SECOND).dial(listener.address()).await.unwrap();
+        let (mut stream, mut greeting) = (connection.open_stream().await.unwrap(), String::new());
+        listener.accept_stream().await.unwrap().write_all(b"hello").await.unwrap();
+        stream.read_to_string(&mut greeting).await.unwrap();
         assert_eq!(greeting, "hello");
     }
 }

@@ -36,7 +36,7 @@ fn a_relay_with_limits_is_spared_and_calls_say_so_at_once() {
         assert!(net.wait_until(async || all.iter().all(is_short)).await < MINUTE);
         for node in &all {
             let began = net.elapsed();
-            let failure = node.handle().open("anything").await.unwrap_err();
+            let failure = node.handle().listen("anything").await.unwrap_err();
             assert!(failure.to_string().contains("circuits with limits") && !failure.is_retryable(), "{failure}");
             assert_eq!(net.elapsed(), began);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::swarm::CatalogueState;
+use neblo_behaviour::internal::CatalogueState;
 
 use super::checker::require;
 use super::snapshot::{MemberList, Snapshot};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::swarm::CatalogueState;
+use neblo_behaviour::internal::CatalogueState;
 
 use super::history::{Attempt, History, Observation};
 use super::snapshot::{Hop, MemberList, NodeState, Row, Snapshot};

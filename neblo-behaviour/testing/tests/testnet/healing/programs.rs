@@ -5,7 +5,8 @@ use std::io;
 use std::sync::Arc;
 
 use futures::StreamExt;
-use neblo_behaviour::swarm::{Announcement, Catalogue, Hit, IncomingStream, Offer, circle};
+use neblo_behaviour::internal::{Announcement, Catalogue, HandleExt, Hit, IncomingStream, Offer, sign_closing};
+use neblo_behaviour::swarm::circle;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
@@ -100,7 +101,7 @@ impl<'a> Programs<'a> {
         }
         Self {
             network,
-            catalogues: network.nodes.iter().map(|node| node.handle().catalogue()).collect(),
+            catalogues: network.nodes.iter().map(|node| node.handle().follow_rows()).collect(),
             offers: BTreeMap::new(),
             open_offers: Vec::new(),
             expectations: Arc::default(),
@@ -124,7 +125,7 @@ impl<'a> Programs<'a> {
     fn offer(&mut self, handle: &Handle, publisher: usize, rng: &mut StdRng) -> (String, Offer) {
         let name = self.create_name("file");
         let offer =
-            handle.offer(Announcement { secret: rng.random(), payload: name.clone().into(), expiry_day: u32::MAX });
+            handle.offer_row(Announcement { secret: rng.random(), payload: name.clone().into(), expiry_day: u32::MAX });
         self.expectations.lock().unwrap().offered.insert(name.clone(), publisher);
         (name, offer)
     }
@@ -205,10 +206,10 @@ impl<'a> Programs<'a> {
         let code = circle::name_code(&invite.expect("a founder can invite"));
         let handle = founder.handle().clone();
         if matches!(call, Call::RemoveCode) {
-            tokio::spawn(async move { handle.remove_code(code).await });
+            tokio::spawn(async move { circle::remove_code(&handle, code).await });
             return "node 0 removes a code".to_owned();
         }
-        let closing = circle::sign_closing(founder.identity(), chain, code, &[], founder.clock().unix_seconds());
+        let closing = sign_closing(founder.identity(), chain, code, &[], founder.clock().unix_seconds());
         tokio::spawn(async move { handle.add_closing(closing).await });
         "node 0 closes a code".to_owned()
     }

@@ -7,7 +7,8 @@ use data_encoding::HEXLOWER;
 use futures::StreamExt;
 use libp2p::{Multiaddr, PeerId};
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::swarm::{CatalogueState, Purpose};
+use neblo_behaviour::internal::CatalogueState;
+use neblo_behaviour::swarm::Purpose;
 use neblo_behaviour::topic::TopicEvent;
 use neblo_protocol::context::Time;
 use neblo_protocol::subgroup::Membership;
@@ -215,7 +216,8 @@ fn read_list(network: &Network, membership: &Membership<PeerId>, find: impl Fn(P
 }
 
 async fn read_removals(node: &Handle) -> BTreeSet<String> {
-    let circle = node.describe_circle().await.expect("the node runs").expect("it is in a circle");
+    let circle =
+        neblo_behaviour::swarm::circle::describe(node).await.expect("the node runs").expect("it is in a circle");
     let mut removals = BTreeSet::new();
     for code in circle.codes {
         let key = HEXLOWER.encode(&code.key[code.key.len() - 4..]);

@@ -5,10 +5,11 @@ mod overlay;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::StreamExt;
 use futures::executor::block_on;
 use futures::future::join_all;
-use futures::{FutureExt, StreamExt};
-use neblo_behaviour::{AddrRange, Ask, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
+use neblo_behaviour::internal::HandleExt;
+use neblo_behaviour::{AddrRange, Ask, Delivery, Migration, OverlayAddr, Ownership, RangeChange, Responder, Role};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -197,16 +198,18 @@ fn a_closure_hands_over_the_values_of_an_earlier_run_and_none_is_denied() {
 fn the_messages_of_a_closure_arrive_before_its_node_has_left() {
     run(async |net| {
         let [first, leaver] = start_pair(&net).await;
-        let mut arrived = first.handle().message_receiver(PUT).await.unwrap();
+        let (deliver, arrived) = std::sync::mpsc::channel();
+        let receive = move |_: &Handle, delivery: Delivery| deliver.send(delivery.payload).unwrap();
+        first.handle().set_message_receiver(PUT, receive).await.unwrap();
         let to = leaver.handle().address().await.unwrap().unwrap();
         let migrate = move |neblo: &Handle, migration: Migration| {
             if migration.role == Role::Secondary(7) && migration.range.after == migration.range.to {
-                neblo.try_send(1, PUT, to, b"last".to_vec()).unwrap();
+                block_on(neblo.send(1, PUT, to, b"last".to_vec())).unwrap();
             }
         };
         leaver.handle().set_migration_handler(migrate).await.unwrap();
         leaver.handle().leave().await.unwrap();
-        assert_eq!(arrived.next().now_or_never().flatten().unwrap().payload, b"last");
+        assert_eq!(arrived.recv_timeout(MINUTE).unwrap(), b"last");
     });
 }
 
@@ -319,7 +322,7 @@ fn a_second_user_of_a_port_is_refused() {
         assert!(is_refused(handle.answer(PUT, async |question| Some(question)).await.map(drop)));
         assert!(is_refused(handle.set_request_receiver(PUT, deny).await));
         // Messages have a receiver of their own.
-        let _messages = handle.message_receiver(PUT).await.unwrap();
+        handle.set_message_receiver(PUT, |_: &Handle, _| ()).await.unwrap();
         drop(requests);
         handle.set_request_receiver(PUT, deny).await.unwrap();
         assert!(is_refused(handle.set_request_receiver(PUT, deny).await));

@@ -1,5 +1,7 @@
 //! Wrong clocks.
 
+use neblo_behaviour::internal::HandleExt;
+
 use super::*;
 
 const YEAR: i64 = 365 * 24 * 3600;

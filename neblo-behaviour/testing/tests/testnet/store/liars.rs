@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::{Ask, Responder};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use neblo_behaviour::Clock;
-use neblo_behaviour::swarm::{Announcement, IncomingStream, Offer};
+use neblo_behaviour::internal::{Announcement, HandleExt, IncomingStream, Offer};
 use neblo_host::Host;
 use neblo_testing::{Machine, Testnet};
 
@@ -53,7 +53,7 @@ impl Liar {
         host.join(|| ()).await.unwrap();
         let row = Announcement { secret: [7; 32], payload: Vec::new(), expiry_day: u32::MAX };
         let payload = Declined::default().add_to(KeeperMark::encode(&identity, &row.key()), &identity, &row.key());
-        let row = host.handle().clone().without_anonymity().offer(Announcement { payload, ..row });
+        let row = host.handle().clone().without_anonymity().offer_row(Announcement { payload, ..row });
         Self { host, machine, _row: row }
     }
 

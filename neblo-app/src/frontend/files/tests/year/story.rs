@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
+use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::topic::BatchSchedule;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IteratorRandom};
 
@@ -183,7 +184,7 @@ impl Year<'_> {
     async fn watch(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.net.advance(Duration::from_secs(1)).await;
-            for hit in self.nodes[&WATCHER].handle().catalogue().list() {
+            for hit in self.nodes[&WATCHER].handle().follow_rows().list() {
                 if self.seen_keys.insert(hit.key)
                     && let Ok(Metadata { name, .. }) = Metadata::decode(&hit.payload)
                     && self.history.contains_key(&name)
@@ -515,7 +516,7 @@ impl Year<'_> {
             }
             self.watch(lasts).await;
         }
-        let rows = self.nodes[&WATCHER].handle().catalogue().list();
+        let rows = self.nodes[&WATCHER].handle().follow_rows().list();
         let listed: BTreeSet<_> =
             rows.iter().filter_map(|row| Some(Metadata::decode(&row.payload).ok()?.name)).collect();
         for name in self.list_albums(|_| true) {

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use neblo_behaviour::{Clock, OverlayAddr, swarm::Hit, topic::BatchSchedule};
+use neblo_behaviour::internal::Hit;
+use neblo_behaviour::topic::BatchSchedule;
+use neblo_behaviour::{Clock, OverlayAddr};
 use rand::rngs::StdRng;
 
 use super::super::{
