@@ -86,8 +86,6 @@ impl Handle {
         self.shared.queues.requests.start_in_turn(&[], copies, self.deadline).await
     }
 
-
-
     fn create_message(
         &self,
         token: Token,

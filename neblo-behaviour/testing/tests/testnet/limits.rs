@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 use futures::future::join_all;
-use neblo_behaviour::swarm::LookupEvent;
+use neblo_behaviour::internal::{HandleExt, LookupEvent};
 use neblo_behaviour::{Limit, OverlayAddr};
 use neblo_testing::Member;
 
