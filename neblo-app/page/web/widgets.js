@@ -35,6 +35,8 @@ const ICONS = {
 };
 /** Time for which a button says that it has copied. */
 const COPIED_FOR = 2000;
+/** Rows that a list shows at first, and that it adds when the user scrolls near its end. */
+export const STEP = 120;
 
 export const icon = name => h('svg.icon', { viewBox: '0 0 24 24', 'aria-hidden': 'true' }, h('path', { d: ICONS[name] }));
 
@@ -64,6 +66,16 @@ export function row({ key, kind, cover, tick, title, details, actions, below }) 
     h('div.words', {}, title, details),
     h('div.actions', {}, actions),
     h('div.below', {}, below));
+}
+
+/** The end of a list that has `shown` only some of its rows. Drawing thousands would take seconds, after each poll. */
+export function moreOnScroll(list, count) {
+  const showMore = () => ((list.shown += STEP), redraw());
+  const watchEnd = node => {
+    const observer = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && (observer.disconnect(), showMore()), { rootMargin: '800px' });
+    observer.observe(node);
+  };
+  return count > list.shown && h('p.summary', { key: `after ${list.shown}`, onmount: watchEnd }, texts.items.more(count - list.shown));
 }
 
 export function heading(title, lead, ...more) {

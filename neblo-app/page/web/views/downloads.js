@@ -4,9 +4,9 @@ import { listParts } from '../albums.js';
 import { post } from '../api.js';
 import { h } from '../dom.js';
 import { findKind, formatDuration, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, listen, state } from '../state.js';
+import { act, findProblem, listen, poll, state } from '../state.js';
 import { texts } from '../texts.js';
-import { askFirst, button, empty, facts, fileName, heading, icon, iconButton, problemAt, row, showProblem } from '../widgets.js';
+import { STEP, askFirst, button, empty, facts, fileName, heading, icon, iconButton, moreOnScroll, problemAt, row, showProblem } from '../widgets.js';
 
 /** The node's reason for a download that its user has paused. */
 const PAUSED = 'stopped by its user';
@@ -16,10 +16,13 @@ const RATE_OVER = 8000;
 const NOTICE_FOR = 6000;
 /** Wishes in one request. The node limits its length. */
 const AT_ONCE = 200;
+/** Milliseconds between the first polls after a new download. A small one ends long before the usual poll. */
+const EARLY_POLLS = [50, 100, 200, 300];
 /** Kinds that the page offers to open. For all others it shows the folder. */
 const OPENED = ['photo', 'video', 'music', 'document'];
 
 const words = texts.downloads;
+const list = { shown: STEP };
 const isActive = transfer => ['searching', 'running', 'waiting'].includes(transfer.state);
 export const countActive = () => state.transfers.filter(isActive).length + state.wishes.filter(it => !it.has_failed).length;
 const isMissing = transfer => missing.get(transfer.id)?.count === 0;
@@ -64,11 +67,20 @@ export function findTransfer({ root, folderRoot, path }) {
   return around.at(-1) ?? (whole && { ...whole, isAround: true });
 }
 
+async function pollEarly() {
+  for (const pause of EARLY_POLLS) {
+    if (countActive() === 0) return;
+    await new Promise(resume => setTimeout(resume, pause));
+    await poll(false);
+  }
+}
+
 /** Asks the node for downloads. It goes on by itself. Returns whether it has taken them. */
 export async function download(targets, follow = false) {
   await act('download', async () => {
     for (let at = 0; at < targets.length; at += AT_ONCE) await post('/v1/wishes', { targets: targets.slice(at, at + AT_ONCE), follow });
   });
+  pollEarly();
   return !findProblem('download');
 }
 
@@ -186,10 +198,12 @@ function transferRow(transfer) {
 
 export function downloadsView() {
   const transfers = state.transfers.filter(it => it.state !== 'cancelled').reverse();
+  const count = state.wishes.length + transfers.length;
+  const wishRows = state.wishes.slice(0, list.shown).map(wishRow);
   return [
     heading(texts.views.downloads, words.lead),
-    transfers.length + state.wishes.length
-      ? h('ul.list', {}, state.wishes.map(wishRow), transfers.map(transferRow))
+    count > 0
+      ? [h('ul.list', {}, wishRows, transfers.slice(0, list.shown - wishRows.length).map(transferRow)), moreOnScroll(list, count)]
       : empty('down', words.none, words.noneNext, h('a.button', { href: '#look', class: 'main' }, texts.views.look)),
   ];
 }

@@ -8,12 +8,10 @@ import { byName, findKind, findViewer, formatSize } from '../format.js';
 import { locateThumbnail, thumbnail } from '../media.js';
 import { listen, redraw } from '../state.js';
 import { texts } from '../texts.js';
-import { button, facts, fileName, icon, problemAt, row } from '../widgets.js';
+import { STEP, button, facts, fileName, icon, moreOnScroll, problemAt, row } from '../widgets.js';
 import { describeItem, describeKind, download, findTarget, findTransfer, findWish } from './downloads.js';
 import { openViewer, viewerDialog } from './viewer.js';
 
-/** Items that are added when the user scrolls near the end. */
-const STEP = 120;
 const KINDS = ['all', 'photo', 'video', 'music', 'document', 'folder'];
 const byPath = (a, b) => byName(a.path ?? a.name, b.path ?? b.name);
 /** Files that do not say when they were taken come last. */
@@ -133,17 +131,12 @@ export function showItems(list, items, hasGrid, place) {
   const { above, tiles, below, all } = arrange(list, items, hasGrid);
   const draw = (look, describe, some, before) =>
     some.length > 0 && list.shown > before && h(look, { key: some === below ? 'below' : look }, some.slice(0, list.shown - before).map(item => drawOnce(describe, item, list)));
-  const showMore = () => ((list.shown += STEP), redraw());
-  const watchEnd = node => {
-    const observer = new IntersectionObserver(([{ isIntersecting }]) => isIntersecting && (observer.disconnect(), showMore()), { rootMargin: '800px' });
-    observer.observe(node);
-  };
   return [all.length, [
     problemAt('download'),
     draw('ul.list', itemRow, above, 0),
     draw('ul.grid', itemTile, tiles, above.length),
     draw('ul.list', itemRow, below, above.length + tiles.length),
-    all.length > list.shown && h('p.summary', { key: `after ${list.shown}`, onmount: watchEnd }, words.more(all.length - list.shown)),
+    moreOnScroll(list, all.length),
     tickBar(all),
     viewerDialog(all),
   ]];

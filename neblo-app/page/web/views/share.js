@@ -6,7 +6,7 @@ import { makeAlbum, readChosen } from '../dropping.js';
 import { findKind, formatDate, formatSentence, formatSize } from '../format.js';
 import { act, state } from '../state.js';
 import { texts } from '../texts.js';
-import { askFirst, button, facts, fileName, heading, icon, linkTools, problemAt, row } from '../widgets.js';
+import { STEP, askFirst, button, facts, fileName, heading, icon, linkTools, moreOnScroll, problemAt, row } from '../widgets.js';
 import { choosePath } from './chooser.js';
 import { servicesSection } from './services.js';
 import { addDrafts, draftsSection, leftOutList, revealsNote } from './drafts.js';
@@ -15,6 +15,8 @@ const words = texts.share;
 const MOODS = { offered: 'good', changed: 'warn', missing: 'danger' };
 /** The page warns this many milliseconds before keepers stop serving something. */
 const WARN_BEFORE = 7 * 86_400_000;
+
+const list = { shown: STEP };
 
 /** Copies that keepers serve although the user has stopped sharing them. */
 let stillKept = [];
@@ -96,7 +98,8 @@ export function shareView() {
     unknown && h('p.warning', {}, words.unknownCopies(unknown.dir, unknown.names)),
     state.publications.length > 0 && h('section.shared', {},
       h('div.title', {}, h('h2', {}, words.shared), state.use.uploads > 0 && h('span.badge', {}, words.fetching)),
-      h('ul.list', {}, state.publications.toReversed().map(publicationRow))),
+      h('ul.list', {}, state.publications.slice(-list.shown).reverse().map(publicationRow)),
+      moreOnScroll(list, state.publications.length)),
     servicesSection(),
   ];
 }
