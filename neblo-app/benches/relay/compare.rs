@@ -21,7 +21,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
         options.delay.is_none() || options.transport != Transports::Quic,
         "--delay: it needs --transport tcp or both"
     );
-    let mut report = Report::new(size, relays, options.files);
+    let mut report = Report::new(size, relays);
     for transport in options.transport.list() {
         let delay = options.delay.filter(|_| *transport == Transport::Tcp).map(Duration::from_millis);
         // The proxies cost processor time. So the links without delay pass them too.
@@ -47,7 +47,6 @@ async fn compare(options: &Options, transport: Transport, round_trip: Option<Dur
         let (measured, first_byte) = network.measure(size, relays).await.context("NEBLO's side")?;
         compared.neblo.push(measured);
         compared.first_bytes.push(first_byte);
-        compared.folders.push(network.measure_folder(run, options.files).await.context("the folder")?);
         let chain = chain::measure(transport, size, relays, round_trip).await;
         compared.chain.push(chain.context("the chain's side")?);
     }

@@ -1,7 +1,7 @@
 //! Files to send, and checks of those that arrive.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::Path;
 
 use anyhow::ensure;
@@ -21,30 +21,6 @@ pub(crate) fn write_file(path: &Path, size: u64, seed: &str) -> anyhow::Result<(
         bytes.fill(block);
         file.write_all(block)?;
         left -= len;
-    }
-    Ok(())
-}
-
-/// Writes a folder of `count` files with `size` bytes each.
-pub(crate) fn write_folder(path: &Path, count: u32, size: u64, seed: &str) -> anyhow::Result<()> {
-    fs::create_dir(path)?;
-    for number in 0..count {
-        write_file(&path.join(format!("{number:04}.bin")), size, &format!("{seed} {number}"))?;
-    }
-    Ok(())
-}
-
-/// Copies a folder with everything in it.
-pub(crate) fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
-        } else {
-            fs::copy(entry.path(), &target)?;
-        }
     }
     Ok(())
 }

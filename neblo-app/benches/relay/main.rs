@@ -1,43 +1,11 @@
-//! Compares NEBLO with a plain libp2p chain in the same run. Both send a file over the same number of relays, and each
-//! node is a process:
+//! Compares NEBLO with a plain libp2p chain, with Tor and with Syncthing, on loopback and on home lines. Each node is a process.
 //!
-//! ```text
-//! cargo bench -p neblo-app --bench relay -- [--size 1GiB] [--relays 6] [--transport tcp|quic|both] [--runs 1]
-//!     [--delay MILLISECONDS] [--files 1000]
-//! ```
-//!
-//! NEBLO does all that a user gets: an anonymous path, end-to-end encryption, and a file that is read, verified on both
-//! sides and written. The chain sends bytes from memory and discards them at the other end. NEBLO's nodes maintain
-//! their ring while the chain runs, so both have the same machine.
-//!
-//! NEBLO also sends a folder of small files over the same paths. The benchmark copies the folder for comparison.
-//!
-//! With `--lines home`, 14 nodes have lines that upload 5 to 50 Mbit/s, delay packets and lose some. A direct connection is the
-//! comparison then. This needs root on Linux:
-//!
-//! ```text
-//! cargo bench -p neblo-app --bench relay -- --lines home [--size 12MiB] [--runs 3] [--delay 40] [--loss 0.002]
-//! ```
-//!
-//! Another command compares an exposed port with a Tor onion service. It needs Debian's package `tor`:
-//!
-//! ```text
-//! cargo bench -p neblo-app --bench relay -- tor [--size 64MiB] [--runs 3]
-//! ```
-//!
-//! `connection` in place of `tor` compares a connection of the library with a raw stream, and fails below 0.9 of its speed.
-//! `answers --baseline PROGRAM` times small requests beside large transfers on home lines. `full-circle` runs 150 members.
-//! `crowd` and `idle` compare a new album and an idle node with Debian's `syncthing`.
-//! `programs` compares a client of the node's API with an embedded node.
-//!
-//! The benchmark fails if the bytes differ or NEBLO reaches less than 0.6 of the chain's speed without delay. It also
-//! fails if any NEBLO process ever needs 64 MiB or more, without the mapped program.
+//! `--help` has the methods. `benches/jobs` times the features and their interfaces.
 
 #![allow(clippy::disallowed_methods, reason = "it measures real time")]
 
 mod chain;
 mod compare;
-mod connection;
 mod files;
 mod measured;
 mod network;
@@ -54,8 +22,15 @@ use transport::Transport;
 
 /// Measure NEBLO against a plain libp2p chain
 ///
-/// Both send a file over the same number of relays. NEBLO also sends a folder of small files. All nodes run on
-/// this machine. They need twice the file's length in memory.
+/// Both send a file over the same number of relays. NEBLO's ends read, hash, encrypt and write it. The chain sends bytes from
+/// memory, and discards them. NEBLO's nodes run on meanwhile, so both have the same machine. They need twice the file's length in memory.
+/// On loopback, NEBLO's QUIC packets have 4,000 bytes, and the chain's have 1,452.
+///
+/// It fails if the bytes differ, or if NEBLO reaches less than 0.6 of the chain's speed without delay. It also fails if a node needs
+/// 64 MiB, without the mapped program.
+///
+/// With `--lines home`, 14 nodes have lines that upload 5 to 50 Mbit/s, delay packets and lose some. They make 10 downloads right
+/// after their start. A direct connection is the comparison then. Home lines need root on Linux.
 #[derive(Debug, Parser)]
 #[command(after_help = "\
 Examples:
@@ -90,9 +65,6 @@ struct Options {
     #[cfg(target_os = "linux")]
     #[arg(long, default_value_t = 0.002)]
     loss: f64,
-    /// Number of small files in the folder
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=200_000))]
-    files: u32,
     /// Passed by cargo to every benchmark
     #[arg(long, hide = true, global = true)]
     bench: bool,
@@ -133,29 +105,34 @@ enum Role {
     Chain(chain::Link),
     /// Compare an exposed port with a Tor onion service
     ///
-    /// It starts a private Tor network on 127.0.0.1. Install Debian's package `tor` first.
+    /// It starts a private Tor network on 127.0.0.1. Both sides have six relays, each a process. Install Debian's package `tor` first.
     Tor(tor::Options),
-    /// Compare a connection with a raw anonymous stream
-    Connection(connection::Options),
     /// Time small requests beside large transfers on home lines, in turns with another build
+    ///
+    /// Each run has a fresh circle of eight. The large transfers are streams of one connection, and no `neblo get`.
     #[cfg(target_os = "linux")]
     Answers(network::answers::Options),
     /// Time a new album's way to five friends, with and without a keeper, and with Syncthing
+    ///
+    /// Among eight on home lines, one member publishes an album, and five fetch it at once. Each fresh circle shares an album after the
+    /// accident, then a calm one, and then one with Debian's Syncthing. Crossings of the publisher's path are estimated from the lines'
+    /// counters, to about 0.3. Several circles at once can fill the cores, so compare only the rows of one command.
     #[cfg(target_os = "linux")]
     Crowd(network::crowd::Options),
     /// Count the wakeups and the processor time of idle nodes, beside Syncthing
+    ///
+    /// Six nodes run beside six of Debian's Syncthing. In each group, one member shares a folder of 500 files. A wakeup is a thread's
+    /// voluntary context switch.
     #[cfg(target_os = "linux")]
     Idle(network::idle::Options),
     /// Run a circle of 150 members, and measure its leader
+    ///
+    /// They use TCP on loopback. The circle fills at 75 computers, and its founder raises the limit to 150.
     #[cfg(target_os = "linux")]
     FullCircle,
-    /// Compare a program that uses a running node with one that embeds it
+    /// Check that a node keeps its memory budget while 50 programs read nothing
     #[cfg(target_os = "linux")]
-    Programs(connection::Options),
-    /// The process of such a program.
-    #[cfg(target_os = "linux")]
-    #[command(hide = true)]
-    Client { address: String, size: u64 },
+    Programs,
 }
 
 fn main() -> anyhow::Result<()> {
@@ -164,7 +141,6 @@ fn main() -> anyhow::Result<()> {
     match options.role {
         Some(Role::Chain(link)) => runtime.block_on(link.run()),
         Some(Role::Tor(options)) => runtime.block_on(tor::run(&options)),
-        Some(Role::Connection(options)) => runtime.block_on(connection::run(&options)),
         #[cfg(target_os = "linux")]
         Some(Role::Answers(options)) => runtime.block_on(network::answers::run(&options)),
         #[cfg(target_os = "linux")]
@@ -174,9 +150,7 @@ fn main() -> anyhow::Result<()> {
         #[cfg(target_os = "linux")]
         Some(Role::FullCircle) => runtime.block_on(network::full_circle::run()),
         #[cfg(target_os = "linux")]
-        Some(Role::Programs(options)) => runtime.block_on(network::programs::run(&options)),
-        #[cfg(target_os = "linux")]
-        Some(Role::Client { address, size }) => runtime.block_on(network::programs::run_client(&address, size)),
+        Some(Role::Programs) => runtime.block_on(network::programs::run()),
         None => match options.lines {
             Lines::Loopback => runtime.block_on(compare::run(&options)),
             #[cfg(target_os = "linux")]

@@ -16,17 +16,6 @@ impl Measured {
     }
 }
 
-/// Seconds that one folder took.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FolderTimes {
-    /// From the request until a leader acknowledges the folder.
-    pub(crate) publish: f64,
-    /// From the request until all files are verified and in their place.
-    pub(crate) fetch: f64,
-    /// For a plain recursive copy.
-    pub(crate) copy: f64,
-}
-
 /// Returns the median of one figure.
 pub(crate) fn median<T>(runs: &[T], figure: impl Fn(&T) -> f64) -> f64 {
     let mut figures: Vec<_> = runs.iter().map(figure).collect();

@@ -7,8 +7,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 
 use crate::{
-    measured::{FolderTimes, Measured, median},
-    network::FILE_SIZE,
+    measured::{Measured, median},
     transport::Transport,
 };
 
@@ -27,15 +26,13 @@ pub(crate) struct Compared {
     pub(crate) chain: Vec<Measured>,
     /// Seconds from NEBLO's request to the first byte.
     pub(crate) first_bytes: Vec<f64>,
-    pub(crate) folders: Vec<FolderTimes>,
     /// Peak memory of any NEBLO process.
     pub(crate) peak: u64,
 }
 
 impl Compared {
     pub(crate) fn new(transport: Transport, round_trip: Option<Duration>) -> Self {
-        let (neblo, chain, first_bytes, folders) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        Self { transport, round_trip, neblo, chain, first_bytes, folders, peak: 0 }
+        Self { transport, round_trip, neblo: Vec::new(), chain: Vec::new(), first_bytes: Vec::new(), peak: 0 }
     }
 
     fn ratio(&self) -> f64 {
@@ -69,14 +66,12 @@ impl Outcome {
 pub(crate) struct Report {
     size: u64,
     relays: usize,
-    /// Number of files in the folder.
-    files: u32,
     outcomes: Vec<Outcome>,
 }
 
 impl Report {
-    pub(crate) fn new(size: u64, relays: usize, files: u32) -> Self {
-        Self { size, relays, files, outcomes: Vec::new() }
+    pub(crate) fn new(size: u64, relays: usize) -> Self {
+        Self { size, relays, outcomes: Vec::new() }
     }
 
     pub(crate) fn add(&mut self, outcome: Outcome) {
@@ -87,7 +82,7 @@ impl Report {
     pub(crate) fn print(&self) -> anyhow::Result<()> {
         self.print_rates();
         self.print_kept();
-        self.print_times();
+        self.print_first_bytes();
         let results: Vec<_> = self.outcomes.iter().map(|outcome| self.describe_outcome(outcome)).collect();
         println!("{}", json!({ "size": self.size, "relays": self.relays, "results": results }));
         self.check_limits()
@@ -117,19 +112,10 @@ impl Report {
         }
     }
 
-    fn print_times(&self) {
-        println!("\nSeconds; the folder has {} files of {} KiB", self.files, FILE_SIZE >> 10);
-        println!(
-            "{:<13}{:>11}{:>16}{:>14}{:>13}",
-            "transport", "first byte", "publish folder", "fetch folder", "plain copy"
-        );
+    fn print_first_bytes(&self) {
         for it in self.outcomes.iter().flat_map(Outcome::all) {
-            let first = median(&it.first_bytes, |seconds| *seconds);
-            let (publish, fetch) = (median(&it.folders, |run| run.publish), median(&it.folders, |run| run.fetch));
-            let copy = median(&it.folders, |run| run.copy);
-            println!("{:<13}{first:>11.3}{publish:>16.3}{fetch:>14.3}{copy:>13.3}", it.name());
+            println!("{}: the first byte after {:.3} s", it.name(), median(&it.first_bytes, |seconds| *seconds));
         }
-        println!();
     }
 
     /// Returns the CPU seconds for each GiB and link.
@@ -154,7 +140,6 @@ impl Report {
     fn describe(&self, it: &Compared) -> Value {
         let rates = |runs: &[Measured]| runs.iter().map(Measured::rate).collect::<Vec<_>>();
         let costs = |runs: &[Measured]| runs.iter().map(|run| self.cost(run)).collect::<Vec<_>>();
-        let times = |time: fn(&FolderTimes) -> f64| it.folders.iter().map(time).collect::<Vec<_>>();
         json!({
             "transport": it.transport.name(),
             "ratio": it.ratio(),
@@ -162,13 +147,6 @@ impl Report {
             "chain": { "mib_per_second": rates(&it.chain), "cpu_seconds_per_gib_and_link": costs(&it.chain) },
             "neblo": { "mib_per_second": rates(&it.neblo), "cpu_seconds_per_gib_and_link": costs(&it.neblo) },
             "first_byte_seconds": it.first_bytes,
-            "folder": {
-                "files": self.files,
-                "file_bytes": FILE_SIZE,
-                "publish_seconds": times(|run| run.publish),
-                "fetch_seconds": times(|run| run.fetch),
-                "copy_seconds": times(|run| run.copy),
-            },
         })
     }
 

@@ -76,19 +76,15 @@ const verbs = {
       if (value.kind === 'posted') return String(value.payload);
     }
   },
-  async time_requests({ size, text, signal }) {
-    const milliseconds = [];
-    while (milliseconds.length < size) {
-      const began = performance.now();
+  async request({ size, text, signal }) {
+    for (let made = 0; made < size; made++) {
       if (text === 'new') {
         stream.destroySoon();
         hold(await connection.openStream());
       }
       await write({ size: 100, signal });
       await read({ size: 100, signal });
-      milliseconds.push(performance.now() - began);
     }
-    return milliseconds;
   },
 };
 

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import sys
-import time
 from typing import Any
 
 import neblo
@@ -60,8 +59,9 @@ class Driver:
                 self.posts = node.topic(name).read()
             case "next_post":
                 return await anext(post.payload.decode() async for post in self.posts if isinstance(post, neblo.Post))
-            case "time_requests":
-                return [await self.time_request(text == "new") for _ in range(size)]
+            case "request":
+                for _ in range(size):
+                    await self.request(text == "new")
             case _:
                 raise ValueError(verb)
 
@@ -84,14 +84,12 @@ class Driver:
             assert PATTERN.startswith(block, self.received % PERIOD)
             self.received += len(block)
 
-    async def time_request(self, opens_stream: bool) -> float:
-        began = time.perf_counter()
+    async def request(self, opens_stream: bool) -> None:
         if opens_stream:
             self.writer.close()
             self.hold(*await self.connection.open_stream())
         await self.write(100)
         await self.read(100)
-        return (time.perf_counter() - began) * 1000
 
 
 async def main() -> None:

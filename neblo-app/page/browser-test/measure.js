@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
-import { browser, click, drop, findRow, go, see, visit, waitInPage } from './browser.js';
+import { browser, click, findRow, go, see, visit, waitInPage } from './browser.js';
 import { Node, waitUntil } from './nodes.js';
 import { PDF, drawPhotos, makeSong } from './samples.js';
 
@@ -82,14 +82,6 @@ async function measureAll(page) {
   await measure('the film jumps', async run => {
     const time = [1301.3, 500.9, 1650.5][run];
     return async () => (await page.locator('video').evaluate((video, time) => (video.currentTime = time), time), hasPlayed(time + 0.01));
-  });
-  await page.goBack();
-
-  const write = name => Array.from({ length: 5000 }, (_, nth) => viewer.write(`${name}/${nth % 50}/${nth}.txt`, `${name} ${nth} `.repeat(250)));
-  await measure('5,000 files by `neblo publish`', async run => (write(`typed${run}`), () => viewer.run('publish', `typed${run}`)));
-  await measure('5,000 files by dropping', async run => {
-    write(`dropped${run}`);
-    return async () => (await drop(page, [`${viewer.home}/dropped${run}`]), await click(page, `Share: dropped${run}`), see(findRow(page, `dropped${run}`), /^Shared$/));
   });
 }
 

@@ -1,4 +1,4 @@
-//! Tests what keepers ask in a terminal, and measures their memory. Their other stories run on the test kit.
+//! Tests what keepers ask in a terminal. Their other stories run on the test kit.
 
 mod last_copies;
 
@@ -15,7 +15,6 @@ const SOON: Duration = Duration::from_secs(60);
 /// The founder is the keeper.
 const KEEPER: usize = 0;
 const PUBLISHER: usize = 1;
-const FRIEND: usize = 2;
 
 struct Circle {
     nodes: Vec<Node>,
@@ -122,34 +121,4 @@ fn list_files(folder: &Path) -> Vec<PathBuf> {
 
 fn find_content(folder: &Path, content: &[u8]) -> Option<PathBuf> {
     list_files(folder).into_iter().find(|path| fs::read(path).is_ok_and(|it| it == content))
-}
-
-/// Prints the memory of the keeper and of a member that only has the catalogue, without the program's mapped file.
-#[test]
-#[ignore = "a measurement that takes minutes"]
-fn measure_memory() {
-    let print = |circle: &Circle, what: &str, copies: usize| {
-        let count = || circle.report()["copies"].as_array().unwrap().iter().filter(|it| it["state"] == "kept").count();
-        wait_until(20 * SOON, "all is kept", || (count() == copies).then_some(()));
-        let read = |number: usize| {
-            let status = fs::read_to_string(format!("/proc/{}/status", circle.nodes[number].process_id())).unwrap();
-            status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap().trim().to_owned()
-        };
-        println!("{what}: the keeper has {}, and a member {}", read(KEEPER), read(FRIEND));
-    };
-    let circle = Circle::start(5, "20GB");
-    print(&circle, "nothing", 0);
-    for number in 1..=10_000 {
-        let path = circle.write(&format!("photo-{number}.raw"), &bytes(2_000, number));
-        circle.nodes[PUBLISHER].publish(&path, &[]);
-        if [1_000, 10_000].contains(&number) {
-            print(&circle, &format!("{number} publications"), number as usize);
-        }
-    }
-    let circle = Circle::start(5, "20GB");
-    for number in 0..100_000 {
-        circle.write(&format!("{}/{number}.txt", number % 300), &bytes(100, number));
-    }
-    circle.nodes[PUBLISHER].publish(&circle.dir.path().join("shared"), &[]);
-    print(&circle, "a folder of 100,000 files", 1);
 }

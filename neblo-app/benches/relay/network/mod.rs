@@ -6,7 +6,6 @@ pub(crate) mod answers;
 mod circle;
 #[cfg(target_os = "linux")]
 pub(crate) mod crowd;
-mod folder;
 #[cfg(target_os = "linux")]
 pub(crate) mod full_circle;
 #[cfg(target_os = "linux")]
@@ -30,7 +29,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use neblo_app::api::{Role, Status};
 
-pub(crate) use self::folder::FILE_SIZE;
 use self::{
     node::Node,
     pair::{Pair, Probe},

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use neblo_client::{Connection, Error, Listener, Node, Posts, Stream, TopicEvent};
 use serde_json::{Value, json};
@@ -66,8 +66,7 @@ impl Driver {
                     return Ok(String::from_utf8_lossy(&post.payload).into());
                 }
             },
-            "echo" => drop(tokio::spawn(echo_streams(require(&mut self.connection)?.clone()))),
-            "time_requests" => return self.time_requests(size, text == "new").await,
+            "request" => self.request(size, text == "new").await?,
             _ => return Err(ErrorKind::Unsupported.into()),
         }
         Ok(Value::Null)
@@ -101,26 +100,16 @@ impl Driver {
         Ok(())
     }
 
-    async fn time_requests(&mut self, count: usize, opens_streams: bool) -> io::Result<Value> {
-        let mut milliseconds = Vec::new();
+    async fn request(&mut self, count: usize, opens_streams: bool) -> io::Result<()> {
         for _ in 0..count {
-            let began = Instant::now();
             if opens_streams {
                 self.stream = None;
                 require(&mut self.connection)?.open_stream().await.map(|stream| self.hold(stream))?;
             }
             self.write(100).await?;
             self.read(100).await?;
-            milliseconds.push(began.elapsed().as_secs_f64() * 1000.0);
         }
-        Ok(milliseconds.into())
-    }
-}
-
-async fn echo_streams(connection: Connection) {
-    while let Ok(stream) = connection.accept_stream().await {
-        let (mut reader, mut writer) = tokio::io::split(stream);
-        tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
+        Ok(())
     }
 }
 
