@@ -13,7 +13,7 @@ const TICKET_LASTS: Duration = Duration::from_secs(60);
 /// How long a stream waits for its ticket.
 const STREAM_WAITS_FOR: Duration = Duration::from_secs(5);
 /// Most tickets that wait for their streams. The oldest makes way, because an honest stream follows its ticket within a second.
-const MAX_EXPECTED: usize = 1_024;
+const MAX_EXPECTED: usize = 4_096;
 /// Most streams that wait for their tickets.
 const MAX_WAITING: usize = 16;
 

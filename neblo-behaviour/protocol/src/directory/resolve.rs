@@ -33,11 +33,15 @@ const MAX_STREAMS: usize = 4_096;
 ///
 /// Tuned by hand: an attacker may request its own publication and keep changing its path. This limits how long that can go on.
 const MAX_ATTEMPTS: u8 = 4;
-/// Streams to prepare for one other leader, or for one last relay.
+/// Streams between subgroups to prepare for one other leader, or for one last relay.
 ///
 /// Anybody can be a leader, and each answer names a last relay. Tuned by hand: the same as for lookups, because one comes before each
 /// download.
 const STREAMS_PER_PEER: Limit = Limit { per_second: 20, burst: 100 };
+/// Streams within this subgroup to prepare for one last relay. No other leader works for them.
+///
+/// Each download of a small file needs one. Tuned by hand: a node with two cores fetches fewer files in a second.
+const LOCAL_STREAMS_PER_RELAY: Limit = Limit { per_second: 500, burst: 500 };
 
 /// A stream in preparation.
 #[derive(Debug)]
@@ -83,12 +87,18 @@ pub(super) struct StreamRequests<P> {
     /// Requests of own members by nonce, and streams to own members by ticket.
     open: BTreeMap<[u8; 16], StreamRequest<P>>,
     rate: Rates<Party<P>>,
+    local_rate: Rates<Party<P>>,
     row_rate: Rates<(Party<P>, u64)>,
 }
 
 impl<P: Peer> Default for StreamRequests<P> {
     fn default() -> Self {
-        Self { open: BTreeMap::new(), rate: Rates::new(STREAMS_PER_PEER), row_rate: Rates::new(STREAMS_PER_ROW) }
+        Self {
+            open: BTreeMap::new(),
+            rate: Rates::new(STREAMS_PER_PEER),
+            local_rate: Rates::new(LOCAL_STREAMS_PER_RELAY),
+            row_rate: Rates::new(STREAMS_PER_ROW),
+        }
     }
 }
 
@@ -103,6 +113,11 @@ impl<P: Peer> StreamRequests<P> {
         self.open.len() < MAX_STREAMS
             && self.rate.take(now, from, 1)
             && row.is_none_or(|row| self.admit_row(now, from, row))
+    }
+
+    /// Does the same for a member's request for a row of this leader.
+    fn admit_local(&mut self, now: Time, from: Party<P>, row: u64) -> bool {
+        self.open.len() < MAX_STREAMS && self.local_rate.take(now, from, 1) && self.admit_row(now, from, row)
     }
 
     /// Counts the same request for its publication.
@@ -178,8 +193,13 @@ impl<P: Peer> Directory<P> {
         let subgroup = *subgroup;
         let row = if let Target::Row(row) = target { Some(*row) } else { None };
         let is_own = self.leads.is_some_and(|leads| leads.subgroup == subgroup);
-        let is_admitted = self.streams.admit(ctx.now, ctx.paths.people().party(requester.end.last_relay), row);
-        if self.leads.is_none() || !is_admitted || is_own && row.is_none() {
+        let last_relay = ctx.paths.people().party(requester.end.last_relay);
+        let is_admitted = if is_own {
+            row.is_some_and(|row| self.streams.admit_local(ctx.now, last_relay, row))
+        } else {
+            self.streams.admit(ctx.now, last_relay, row)
+        };
+        if self.leads.is_none() || !is_admitted {
             return send_resolved(ctx, *requester, *request, None);
         }
         let nonce = nonce.filter(|nonce| self.streams.may_use(nonce, (*request, *ticket)));

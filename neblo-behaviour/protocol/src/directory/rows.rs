@@ -246,7 +246,8 @@ impl<P: Peer> Row<P> {
 #[derive(Debug)]
 #[derive_where(Default)]
 pub(super) struct Rows<P> {
-    rows: BTreeMap<u64, Row<P>>,
+    /// They are boxed, because a third of a map's places are empty.
+    rows: BTreeMap<u64, Box<Row<P>>>,
     /// Keys that their publishers own, each with the number of its row.
     owned: BTreeSet<([u8; 32], u64)>,
     quota: Quota<Party<P>>,
@@ -266,11 +267,11 @@ impl<P: Peer> Rows<P> {
     }
 
     pub(super) fn get(&self, number: u64) -> Option<&Row<P>> {
-        self.rows.get(&number)
+        self.rows.get(&number).map(Box::as_ref)
     }
 
     pub(super) fn get_mut(&mut self, number: u64) -> Option<&mut Row<P>> {
-        self.rows.get_mut(&number)
+        self.rows.get_mut(&number).map(Box::as_mut)
     }
 
     /// Returns the numbers of the rows with this key whose publishers own it.
@@ -285,7 +286,7 @@ impl<P: Peer> Rows<P> {
             self.owned.insert((row.key, number));
         }
         self.quota.take(row.charged_relay, row.payload.len());
-        self.rows.insert(number, row);
+        self.rows.insert(number, Box::new(row));
     }
 
     fn remove(&mut self, number: u64) {
