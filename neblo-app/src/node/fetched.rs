@@ -18,7 +18,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -91,13 +91,16 @@ fn explain(error: &io::Error) -> NodeProblem {
 #[derive(Debug)]
 pub(super) struct Fetched {
     data_dir: PathBuf,
+    /// Those that outlast a power cut.
     keys: Mutex<BTreeSet<Key>>,
+    /// Held while writing, but not while syncing. So the system can sync for many downloads at once.
+    appending: Mutex<()>,
 }
 
 impl Fetched {
     pub(super) fn open(data_dir: &Path) -> Result<Self, NodeProblem> {
         let keys = read_keys(data_dir).map_err(|error| explain(&error))?;
-        Ok(Self { data_dir: data_dir.to_owned(), keys: Mutex::new(keys) })
+        Ok(Self { data_dir: data_dir.to_owned(), keys: Mutex::new(keys), appending: Mutex::default() })
     }
 
     /// Takes over the destinations to which an earlier release has written. It does not touch their drives, so each one still needs
@@ -165,22 +168,27 @@ impl Fetched {
     }
 
     fn add(&self, mut new: BTreeSet<Key>) -> Result<(), NodeProblem> {
-        let mut keys = self.keys.lock();
-        new.retain(|key| !keys.contains(key));
+        new.retain(|key| !self.keys.lock().contains(key));
         if new.is_empty() {
             return Ok(());
         }
-        let append = || {
-            let mut file = create_private_options().write(true).truncate(false).open(self.data_dir.join(FILE))?;
-            // A crash may have left half a key.
-            let len = file.metadata()?.len();
-            file.seek(SeekFrom::Start(len - len % KEY_LEN as u64))?;
-            file.write_all(&new.iter().flatten().copied().collect::<Vec<_>>())?;
-            sync(&file)?;
-            if len == 0 { sync_folder_of(&self.data_dir.join(FILE)) } else { Ok(()) }
-        };
-        append().map_err(|error| explain(&error))?;
-        keys.extend(new);
+        self.append(&new).and_then(|file| sync(&file)).map_err(|error| explain(&error))?;
+        self.keys.lock().extend(new);
         Ok(())
+    }
+
+    /// Writes keys to the end of the record, and returns that for the caller to sync.
+    fn append(&self, new: &BTreeSet<Key>) -> io::Result<File> {
+        let path = self.data_dir.join(FILE);
+        let _one_at_a_time = self.appending.lock();
+        let mut file = create_private_options().write(true).truncate(false).open(&path)?;
+        let len = file.metadata()?.len();
+        if len == 0 {
+            sync_folder_of(&path)?;
+        }
+        // A crash may have left half a key.
+        file.seek(SeekFrom::Start(len - len % KEY_LEN as u64))?;
+        file.write_all(&new.iter().flatten().copied().collect::<Vec<_>>())?;
+        Ok(file)
     }
 }

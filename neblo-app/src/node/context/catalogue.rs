@@ -18,7 +18,7 @@ use crate::{
     problem::NodeProblem,
     storage::{
         deletion::{Proof, delete_file},
-        index::{KeepingRow, Leases, Listing},
+        index::{KeepingRow, Leases, Listing, SignedRows},
     },
     tasks,
 };
@@ -49,13 +49,21 @@ pub(in crate::node) struct HomeCatalogue {
     listing: Arc<RwLock<Listing>>,
     /// Nobody holds this lock for long, so tasks may take it. Take it after that of the listing.
     pub(in crate::node) leases: Arc<RwLock<Leases>>,
+    /// Nobody takes another lock beside this one.
+    pub(super) signed: Arc<RwLock<SignedRows>>,
     progress: watch::Sender<Progress>,
     clock: Clock,
 }
 
 impl HomeCatalogue {
     pub(super) fn new(clock: Clock) -> Self {
-        Self { listing: Arc::default(), leases: Arc::default(), progress: watch::Sender::default(), clock }
+        Self {
+            listing: Arc::default(),
+            leases: Arc::default(),
+            signed: Arc::default(),
+            progress: watch::Sender::default(),
+            clock,
+        }
     }
 
     pub(in crate::node) fn state(&self) -> CatalogueState {
@@ -115,13 +123,14 @@ impl HomeCatalogue {
         arrival: u64,
         today: u32,
     ) -> Result<Vec<RevocationRow>, NodeProblem> {
-        let (listing, leases) = (self.listing.clone(), self.leases.clone());
+        let (listing, leases, signed) = (self.listing.clone(), self.leases.clone(), self.signed.clone());
         let applying = run_blocking(move || {
             let (mut state, mut revocations) = (None, Vec::new());
             for event in events {
                 match event {
                     CatalogueEvent::Added(hit) | CatalogueEvent::Changed(hit) => {
                         let (place, row) = ((hit.subgroup, hit.registration), KeepingRow::read(&hit));
+                        signed.write().insert(&hit);
                         let (mut listing, mut leases) = (listing.write(), leases.write());
                         leases.remove(place);
                         let revocation = row.and_then(|row| leases.insert(place, row, today));
@@ -132,6 +141,7 @@ impl HomeCatalogue {
                     CatalogueEvent::Removed { subgroup, registration } => {
                         listing.write().remove((subgroup, registration));
                         leases.write().remove((subgroup, registration));
+                        signed.write().remove((subgroup, registration));
                     }
                     CatalogueEvent::State(new) => state = Some(new),
                     _ => {}

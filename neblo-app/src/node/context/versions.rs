@@ -15,7 +15,7 @@ use crate::{
             Metadata,
             publisher::{Publisher, Signatures},
             signed::{SignedVersion, find_signed},
-            unlisted::open_version,
+            unlisted::{is_unlisted_row, open_version},
             versions::find_newer,
         },
         query::Query,
@@ -42,7 +42,11 @@ impl Context {
         let needle = find_in_payload(&tag);
         // The tag is a hash, and no word of the user.
         let handle = self.choose_handle(allow_weak).with_asking_leaders(true).with_deadline(WINDOW);
-        handle.search_rows(query, LIMIT, WINDOW, move |row| needle.find(&row.payload).is_some())
+        handle.search_rows(query, LIMIT, WINDOW, move |row| {
+            // An unlisted row has no metadata, but spares the wait for a row that has.
+            let is_unlisted = matches!(&tag, Query::Root(root) if is_unlisted_row(&row.payload, root, &row.key));
+            is_unlisted || needle.find(&row.payload).is_some()
+        })
     }
 
     fn search_at_home(&self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Lookup {
@@ -72,6 +76,17 @@ impl Context {
     ) -> Result<Option<(SignedVersion, Metadata)>, NodeProblem> {
         let key = *key;
         let read = move |payload: &[u8]| open_version(payload, &key).or_else(|| Metadata::decode(payload).ok());
+        let verify = |payload: &[u8]| {
+            let metadata = read(payload)?;
+            Some((SignedVersion::verify(&metadata, &key)?, metadata))
+        };
+        if !is_secret && self.catalogue.state() == CatalogueState::Whole {
+            let payloads = self.catalogue.signed.read().list(key);
+            let latest = payloads.iter().filter_map(|it| verify(it)).max_by_key(|(version, _)| version.number);
+            if latest.is_some() {
+                return Ok(latest);
+            }
+        }
         let mut lookup = if is_secret {
             let has_tag = find_in_payload(&find_signed(&key));
             self.search_at_home(move |row| {
@@ -84,8 +99,7 @@ impl Context {
         while let Some(event) = lookup.next().await {
             match event {
                 LookupEvent::Hits { hits, .. } => {
-                    let found = hits.iter().filter_map(|hit| read(&hit.payload));
-                    let signed = found.filter_map(|it| Some((SignedVersion::verify(&it, &key)?, it)));
+                    let signed = hits.iter().filter_map(|hit| verify(&hit.payload));
                     latest = signed.chain(latest).max_by_key(|(version, _)| version.number);
                 }
                 LookupEvent::Failed(failure) if latest.is_none() || !is_secret => return Err(explain_lookup(failure)),
@@ -116,6 +130,12 @@ impl Context {
 
     /// Lists the publisher of each listed row of some content.
     pub(in crate::node) async fn list_publishers(&self, root: Root) -> Vec<Publisher> {
+        if self.catalogue.state() == CatalogueState::Whole {
+            let listed = self.catalogue.read(move |listing| listing.list_publishers(root)).await.unwrap_or_default();
+            if !listed.is_empty() {
+                return listed;
+            }
+        }
         let rows = self.list_signed_rows(Query::Root(root), false).await;
         rows.into_iter().filter(|(it, _)| it.root == root).map(|(_, signatures)| signatures.publisher).collect()
     }

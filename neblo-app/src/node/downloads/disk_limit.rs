@@ -9,7 +9,7 @@ use crate::{
     formats::units::human,
     node::downloads::Downloads,
     problem::{NextStep, NodeProblem},
-    storage::store::{Download, DownloadState},
+    storage::store::{Download, Store},
 };
 
 impl Downloads {
@@ -18,14 +18,14 @@ impl Downloads {
         let Some(cap) = self.node.config().limits.disk.bytes() else {
             return Ok(());
         };
-        let mut all = self.node.store().run(|store| store.downloads()).await?;
+        let mut all = self.node.store().run(Store::partial_downloads).await?;
         let running: u64 = {
             let running = self.active.running();
             all.retain(|it| !running.contains_key(&to_id(it.id)));
             running.values().map(|it| it.progress.borrow().space()).sum()
         };
         // Failed downloads can resume, so their data stays on disk.
-        all.retain(|it| !matches!(it.state, DownloadState::Done | DownloadState::Cancelled) && it.part != part);
+        all.retain(|it| it.part != part);
         let count = |all: &[Download]| {
             all.iter().fold(0u64, |sum, it| sum.saturating_add(it.present).saturating_add(it.overhead))
         };
@@ -89,7 +89,7 @@ mod tests {
                 hidden: false,
                 allow_weak: false,
             };
-            let id = store.add_download(&failed).unwrap();
+            let id = store.add_download(&failed, &Default::default()).unwrap();
             store.set_download_present(id, 800_000).unwrap();
             store.set_download_state(id, DownloadState::Failed, None).unwrap();
             std::fs::write(&part, "data").unwrap();

@@ -19,7 +19,11 @@ impl Downloads {
     /// Ends the downloads of earlier versions, and gives their data to this one. Returns a warning for each other content.
     pub(super) async fn take_over_earlier(&self, download: &DownloadRequest) -> Result<Vec<String>, NodeProblem> {
         let root = download.link.root;
-        for earlier in self.list_unfinished(root, &download.destination).await? {
+        let unfinished = self.list_unfinished(root, &download.destination).await?;
+        if unfinished.is_empty() {
+            return Ok(Vec::new());
+        }
+        for earlier in unfinished {
             let row = earlier.id;
             let details = self.node.store().run(move |store| store.download_details(row)).await?;
             let newer = self.node.find_newer(&earlier.root, &details.publisher, download.allow_weak).await;
@@ -48,11 +52,9 @@ impl Downloads {
     async fn list_unfinished(&self, root: Root, destination: &Path) -> Result<Vec<Download>, NodeProblem> {
         let destination = destination.to_owned();
         let read = move |store: &Store| {
-            let mut others = store.downloads()?;
+            let mut others = store.downloads_to(&destination)?;
             others.retain(|it| matches!(it.state, DownloadState::Active | DownloadState::Failed));
-            others.retain(|it| {
-                it.root != root && it.destination == destination && matches!(store.follow(it.id), Ok(None))
-            });
+            others.retain(|it| it.root != root && matches!(store.follow(it.id), Ok(None)));
             Ok(others)
         };
         Ok(self.node.store().run(read).await?)
@@ -114,7 +116,7 @@ mod tests {
                 hidden: false,
                 allow_weak: false,
             };
-            let id = store.add_download(&new).unwrap();
+            let id = store.add_download(&new, &Default::default()).unwrap();
             store.set_download_present(id, 1 << 20).unwrap();
             store.set_download_state(id, DownloadState::Failed, None).unwrap();
             let others = async |root| downloads.describe_other_versions(root, &new.destination).await.unwrap();

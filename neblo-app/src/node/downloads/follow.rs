@@ -128,9 +128,7 @@ impl Downloads {
         let GetRequest { overwrite, hidden, allow_weak, umask, waits, timeout_ms, .. } = *options;
         let find = move |store: &Store| {
             let text = link.to_string();
-            let is_same =
-                |it: &&Download| matches!(store.follow(it.id), Ok(Some(it)) if it.link == text && it.folder == folder);
-            store.downloads()?.iter().find(is_same).map_or_else(|| store.add_follow(&text, &folder), |it| Ok(it.id))
+            store.find_follow(&text, &folder)?.map_or_else(|| store.add_follow(&text, &folder), Ok)
         };
         let row = self.node.store().run(find).await?;
         let (was_running, followers) = (self.restore_removed(row, overwrite).await?, &self.active.followers);

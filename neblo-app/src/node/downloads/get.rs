@@ -199,7 +199,7 @@ impl Downloads {
     /// Finds an earlier download of a part of a folder. Leaders do not know its root.
     async fn find_earlier(&self, root: Root) -> Result<Option<(Link, Inside)>, NodeProblem> {
         let find = move |store: &Store| {
-            let earlier = store.downloads()?.into_iter().rfind(|it| it.root == root);
+            let earlier = store.last_download_of(&root)?;
             let inside = earlier.as_ref().map_or(Ok(None), |earlier| store.download_inside(earlier.id))?;
             Ok(earlier.map(|earlier| earlier.target).zip(inside))
         };

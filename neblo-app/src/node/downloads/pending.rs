@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::{FutureExt, future::ready};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Notify, OnceCell, mpsc};
+use tokio::sync::{Notify, OnceCell, Semaphore, mpsc};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
@@ -24,14 +24,16 @@ use crate::{
     model::{GetEvent, GetRequest, ListedWish, WishRequest},
     node::{downloads::Downloads, path_locks::PathLocks},
     problem::{Code, NextStep, NodeProblem},
-    storage::store::DownloadState,
+    storage::store::{Download, DownloadState, Store},
     tasks,
 };
 
 /// Their name in the database.
 const SETTING: &str = "wishes";
 /// Most pending downloads. The node refuses more.
-const MAX_PENDING: usize = 2_000;
+const MAX_PENDING: usize = 10_000;
+/// Most plain links whose downloads start at once. That is enough for them to share the syncs of the database.
+const MAX_STARTING: usize = 16;
 /// Time for a folder's list, and the pause before the next try.
 const LIST_WITHIN: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -62,7 +64,7 @@ struct Pending {
     _cancel: DropGuard,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct PendingDownloads {
     pending: Mutex<BTreeMap<String, Pending>>,
     /// One pending download for each publication at a time. The first fetches the list that the others need.
@@ -72,6 +74,14 @@ pub(super) struct PendingDownloads {
     /// An older list must not be saved last.
     saving: tokio::sync::Mutex<()>,
     changed: Notify,
+    starting: Semaphore,
+}
+
+impl Default for PendingDownloads {
+    fn default() -> Self {
+        let (pending, publications, loaded, saving, changed) = Default::default();
+        Self { pending, publications, loaded, saving, changed, starting: Semaphore::new(MAX_STARTING) }
+    }
 }
 
 /// Puts a number before the ending of a name.
@@ -167,7 +177,7 @@ impl Downloads {
         self.pending.pending.lock().insert(download.target.clone(), pending);
         tasks::spawn(CancellationToken::run_until_cancelled_owned(cancel, async move {
             pause.await;
-            while let Err(problem) = downloads.start_requested(&download).await {
+            while let Err(problem) = downloads.start_in_turn(&download).await {
                 let may_pass = problem.code == Code::Unreachable || download.is_unshared(&problem);
                 let has_failed = !may_pass || problem.next == Some(NextStep::AskForNewCode);
                 if let Some(pending) = downloads.pending.pending.lock().get_mut(&download.target) {
@@ -181,6 +191,13 @@ impl Downloads {
             downloads.pending.pending.lock().remove(&download.target);
             downloads.pending.changed.notify_one();
         }));
+    }
+
+    /// Thousands may wait for their turn, so each takes its memory only then. One that waits for a publisher's answer takes no turn.
+    async fn start_in_turn(&self, download: &PendingDownload) -> Result<(), NodeProblem> {
+        let is_plain = matches!(Wanted::read(&download.target), Ok(Wanted::Whole(Target::Link(_))));
+        let _turn = if is_plain { self.pending.starting.acquire().await.ok() } else { None };
+        Box::pin(self.start_requested(download)).await
     }
 
     async fn start_requested(
@@ -239,13 +256,16 @@ impl Downloads {
             return self.check_listed(download.destination).await;
         }
         self.take_over_earlier(&download).await?;
+        self.active.wait_for_room().await;
         self.start_download(download).await.map(drop)
     }
 
     /// Tells the user where a file is that they have already, unless the list of transfers does.
     async fn check_listed(&self, path: PathBuf) -> Result<(), NodeProblem> {
-        let all = self.node.store().run(|store| store.downloads()).await?;
-        let is_listed = all.iter().any(|it| path.starts_with(&it.destination) && it.state == DownloadState::Done);
+        let inner = path.clone();
+        let read = move |store: &Store| inner.ancestors().map(|it| store.downloads_to(it)).collect();
+        let covering: Vec<Vec<Download>> = self.node.store().run(read).await?;
+        let is_listed = covering.iter().flatten().any(|it| it.state == DownloadState::Done);
         if is_listed { Ok(()) } else { Err(NodeProblem::usage(format!("you have it already: {}", path.display()))) }
     }
 

@@ -66,6 +66,8 @@ pub(super) struct Publishers {
     after_restart: bool,
     steering: Steering,
     finder: Finder,
+    /// Whether the finder has never had a hit or a lookup.
+    is_finder_new: bool,
     /// Whether the finder has opened the last stream.
     is_listed: bool,
     /// The fault of the excluded publishers. Wrong data takes precedence over all other faults.
@@ -111,6 +113,7 @@ impl Publishers {
         };
         Self {
             steering: Steering::for_download(downloads.node.clone(), root, count_remaining),
+            is_finder_new: download.known_hits.is_empty(),
             is_listed: false,
             finder: downloads.create_finder(root).with_hits(download.known_hits.clone()),
             downloads,
@@ -134,6 +137,16 @@ impl Publishers {
             problem: None,
             is_unknown: false,
         }
+    }
+
+    /// Gives a new finder the rows that the catalogue lists for the content. A lookup would read all rows to find them.
+    async fn prime_finder(&mut self) {
+        let root = self.root;
+        let hits = self.downloads.node.catalogue.read(move |listing| listing.list_hits(root)).await.unwrap_or_default();
+        self.is_finder_new = false;
+        self.was_found |= !hits.is_empty();
+        self.progress.send_modify(|progress| progress.publishers = progress.publishers.max(hits.len()));
+        self.finder = self.downloads.create_finder(root).with_hits(hits);
     }
 
     /// Looks up publications of the content. A stream to the first publisher opens meanwhile.
@@ -341,6 +354,7 @@ impl Publishers {
                 });
                 return Ok((self.steering.watch(stream, handle, faster_paths.cancelled_owned()), is_sent));
             }
+            self.steering.record_outage();
             let pause = PAUSE.after(self.failures);
             (self.failures, self.has_failed) = (self.failures.saturating_add(1), true);
             if pause == PAUSE.longest {
@@ -358,6 +372,9 @@ impl Publishers {
         if self.steering.is_revoked() {
             // A keeper whose source has ended may close its streams before it knows the reason.
             self.fault.get_or_insert_with(|| explain_fault(&Status::NotOffered.into()));
+        }
+        if self.is_finder_new {
+            self.prime_finder().await;
         }
         self.finder.set_weak_anonymity(self.allows_weak());
         if !self.finder.has_next() {

@@ -26,7 +26,7 @@ use crate::{
     model::{Transfer, TransferState},
     node::{downloads::Downloads, path_locks::PathLocks},
     problem::{Code, NextStep, NodeProblem},
-    storage::store::{Download, DownloadState, NewDownload, Store, StoreError},
+    storage::store::{Download, DownloadOptions, DownloadState, MAX_DOWNLOADS, NewDownload, Store, StoreError},
     tasks,
 };
 
@@ -36,6 +36,8 @@ const BLOCK: u64 = 4096;
 /// The reason why a download ended, if its user wanted that.
 pub(super) const STOPPED: &str = "stopped by its user";
 
+/// Places in the list of downloads that pending ones leave free.
+const RESERVED_FOR_COMMANDS: usize = 100;
 /// Time for a download to save its data when the node stops.
 const SAVE_WITHIN: Duration = Duration::from_secs(5);
 
@@ -45,6 +47,8 @@ pub(super) struct Active {
     running: Mutex<BTreeMap<u64, Running>>,
     /// Held while a download starts, so that identical requests share one, and while the data of one is deleted.
     pub(super) destinations: PathLocks,
+    /// Wakes its waiters whenever a download ends.
+    ended: Notify,
     pub(super) turns: Turns,
     pub(super) followers: Followers,
 }
@@ -99,6 +103,17 @@ impl Running {
 impl Active {
     pub(super) fn running(&self) -> MutexGuard<'_, BTreeMap<u64, Running>> {
         self.running.lock()
+    }
+
+    /// Waits until the list of downloads has room for another one, beside those that commands may add.
+    pub(super) async fn wait_for_room(&self) {
+        loop {
+            let ended = self.ended.notified();
+            if self.running().len() < MAX_DOWNLOADS - RESERVED_FOR_COMMANDS {
+                return;
+            }
+            ended.await;
+        }
     }
 }
 
@@ -190,8 +205,9 @@ impl Downloads {
             }
             return Ok(attachment);
         }
-        let mut earlier = self.node.store().run(|store| store.downloads()).await?;
-        earlier.retain(|it| it.root == link.root && it.destination == download.destination);
+        let destination = download.destination.clone();
+        let mut earlier = self.node.store().run(move |store| store.downloads_to(&destination)).await?;
+        earlier.retain(|it| it.root == link.root);
         let before = download.is_update || !earlier.is_empty();
         let (size, overhead) = match link.kind {
             Kind::File => (link.len, 0),
@@ -219,23 +235,14 @@ impl Downloads {
             hidden: download.hidden,
             allow_weak: download.allow_weak,
         };
-        let (umask, inside) = (download.umask, download.inside.as_ref().map(ToString::to_string));
-        let DownloadRequest { publisher, is_update, .. } = download;
-        let follow_link = download.follow_link.as_ref().map(ToString::to_string);
-        let add = move |store: &Store| {
-            let row = store.add_download(&new)?;
-            store.set_download_umask(row, umask)?;
-            store.set_download_inside(row, inside.as_deref())?;
-            store.change_download_details(row, |details| {
-                if publisher.is_known() {
-                    details.publisher = publisher;
-                }
-                details.follow_link = follow_link;
-                details.is_update = is_update;
-            })?;
-            Ok(row)
+        let options = DownloadOptions {
+            umask: download.umask,
+            inside: download.inside.as_ref().map(ToString::to_string),
+            publisher: download.publisher,
+            follow_link: download.follow_link.as_ref().map(ToString::to_string),
+            is_update: download.is_update,
         };
-        let row = self.node.store().run(add).await;
+        let row = self.node.store().run(move |store| store.add_download(&new, &options)).await;
         Ok(self.spawn_download(row?, 0, size, overhead, download).attach())
     }
 
@@ -332,6 +339,7 @@ impl Downloads {
             progress.ended = Some(ended.clone().unwrap_or_else(stopped));
         });
         running.remove(&to_id(row));
+        self.active.ended.notify_waiters();
     }
 
     /// Saves a change of a download, which goes on even if the disk is full.
@@ -443,7 +451,7 @@ mod tests {
                 hidden: false,
                 allow_weak: false,
             };
-            let id = store.add_download(&new).unwrap();
+            let id = store.add_download(&new, &Default::default()).unwrap();
             std::fs::write(&new.part, "x").unwrap();
             let place = crate::storage::mount::DriveLocation::of(dir.path()).unwrap().with_part(&new.part);
             store.set_download_place(id, Some(&serde_json::to_string(&place).unwrap())).unwrap();
@@ -475,7 +483,7 @@ mod tests {
                 hidden: false,
                 allow_weak: false,
             };
-            let id = store.add_download(&new).unwrap();
+            let id = store.add_download(&new, &Default::default()).unwrap();
             store.set_download_size(id, 5_000_000, 8192).unwrap();
             store.set_download_present(id, 2_000_000).unwrap();
             downloads.resume_downloads().await.unwrap();
@@ -566,15 +574,18 @@ mod tests {
                 Link { network: "neblo".into(), root: [5; 32], len: 100_000, name: "a.txt".into(), kind: Kind::File };
             let mut download = DownloadRequest::new(link.clone(), dir.path().join("a.txt"));
             let id = store
-                .add_download(&NewDownload {
-                    target: Target::Link(link.clone()),
-                    destination: download.destination.clone(),
-                    part: download.find_part().unwrap(),
-                    size: link.len,
-                    overwrite: false,
-                    hidden: false,
-                    allow_weak: false,
-                })
+                .add_download(
+                    &NewDownload {
+                        target: Target::Link(link.clone()),
+                        destination: download.destination.clone(),
+                        part: download.find_part().unwrap(),
+                        size: link.len,
+                        overwrite: false,
+                        hidden: false,
+                        allow_weak: false,
+                    },
+                    &Default::default(),
+                )
                 .unwrap();
             downloads.resume_downloads().await.unwrap();
             let is_weak = || {

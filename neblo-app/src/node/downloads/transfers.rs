@@ -221,7 +221,7 @@ mod tests {
                 hidden: false,
                 allow_weak: false,
             };
-            let id = store.add_download(&folder).unwrap();
+            let id = store.add_download(&folder, &Default::default()).unwrap();
             store.set_download_present(id, 800_000).unwrap();
             // It cannot be deleted as a folder.
             std::fs::write(&part, "data").unwrap();

@@ -29,8 +29,8 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attributes, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, slice, small, sparse::write_sparse,
-    verify_file,
+    Attributes, GROUP, MAX_CONTENT_LEN, Ranges, Root, Sink, empty_root, hash::hash_open, slice, small,
+    sparse::write_sparse, verify_file,
 };
 use crate::{
     formats::cbor,
@@ -49,6 +49,8 @@ pub(crate) use partial_data::PartialData;
 const MAX_RANGES_FILE: usize = 2 << 20;
 /// Progress is saved after so many new bytes.
 const SAVE_BYTES: u64 = 128 << 20;
+/// A file up to this length arrives in one window. Fetching it again after a power cut costs less than syncing its progress.
+const MAX_SHORT: u64 = 4 * GROUP;
 /// Progress is also saved after this time.
 const SAVE_AFTER: Duration = Duration::from_secs(3);
 
@@ -121,7 +123,12 @@ impl PartFile {
             if len > 0 && (part_len == 0 || !ranges.exists()) {
                 // The ranges file now takes its space on disk, so it can be updated even when the disk is full. It comes
                 // first, because a part file without it would count as a file of the user.
-                finish::replace(&ranges, &encode_progress(root, len, Ranges::new(), &ranges)?)?;
+                let progress = encode_progress(root, len, Ranges::new(), &ranges)?;
+                if len <= MAX_SHORT {
+                    fs::write(&ranges, &progress).map_err(|e| PartError::write(&ranges, progress.len() as u64, e))?;
+                } else {
+                    finish::replace(&ranges, &progress)?;
+                }
             }
             // The file grows with its data. Setting its length now would fill a USB stick with zeros first.
             let checked = if part_len > len { file.set_len(len) } else { check_length(&file, &part, len) };
@@ -207,7 +214,7 @@ impl PartFile {
         // Checking and syncing take time.
         self.check_place(&self.part_path)?;
         if let Err(error) = finish::rename(&self.part_path, &self.destination, overwrite) {
-            self.save()?;
+            self.save_now()?;
             return Err(error);
         }
         // The user may open the file at once. On some network drives, nobody can read a locked one.
@@ -358,7 +365,9 @@ impl Sink for PartFile {
     }
 
     fn save(&self) -> Result<(), PartError> {
-        if self.state().unsaved == 0 {
+        // `finish` syncs a complete file.
+        let is_short_and_complete = self.len <= MAX_SHORT && self.present() == self.len;
+        if self.state().unsaved == 0 || is_short_and_complete {
             return Ok(());
         }
         self.save_now()

@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libp2p::PeerId;
-use neblo_behaviour::OverlayAddr;
 use neblo_behaviour::internal::Hit;
 
-use super::{Changes, listing::RowId, revocations::Revocations};
+use super::{
+    Changes,
+    listing::{FIRST_ROW, LAST_ROW, RowId},
+    revocations::Revocations,
+};
 use crate::{
     formats::metadata::{
         Metadata,
@@ -60,8 +63,10 @@ impl KeepingRow {
 
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    leased: BTreeMap<(LeaseId, RowId), LeasedRow>,
+    /// The rows are boxed, because a third of a map's places are empty.
+    leased: BTreeMap<(LeaseId, RowId), Box<LeasedRow>>,
     ids: BTreeMap<RowId, LeaseId>,
+    roots: BTreeSet<(Root, RowId)>,
     keepers: BTreeMap<RowId, (PeerId, Hit)>,
     /// The digest of each.
     listed_revocations: BTreeMap<RowId, [u8; 32]>,
@@ -75,7 +80,8 @@ impl Leases {
         match row {
             KeepingRow::Leased(row) => {
                 self.ids.insert(place, row.lease.id);
-                self.leased.insert((row.lease.id, place), *row);
+                self.roots.insert((row.root, place));
+                self.leased.insert((row.lease.id, place), row);
             }
             KeepingRow::Keeper(keeper, hit) => drop(self.keepers.insert(place, (keeper, hit))),
             KeepingRow::Revocation(row) => {
@@ -87,8 +93,10 @@ impl Leases {
     }
 
     pub(crate) fn remove(&mut self, place: RowId) {
-        if let Some(id) = self.ids.remove(&place) {
-            self.leased.remove(&(id, place));
+        if let Some(id) = self.ids.remove(&place)
+            && let Some(row) = self.leased.remove(&(id, place))
+        {
+            self.roots.remove(&(row.root, place));
         }
         self.keepers.remove(&place);
         self.listed_revocations.remove(&place);
@@ -155,16 +163,21 @@ impl Leases {
 
     /// Returns all rows with a lease, sorted by it.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &LeasedRow> {
-        self.leased.values()
+        self.leased.values().map(Box::as_ref)
     }
 
     pub(crate) fn find_row(&self, place: RowId) -> Option<&LeasedRow> {
-        self.leased.get(&(*self.ids.get(&place)?, place))
+        self.leased.get(&(*self.ids.get(&place)?, place)).map(Box::as_ref)
     }
 
     /// Returns the rows of the publisher and the keepers of one version.
     pub(crate) fn rows(&self, id: LeaseId) -> impl Iterator<Item = &LeasedRow> {
-        self.leased.range((id, (OverlayAddr(0), 0))..).map(|(_, row)| row).take_while(move |row| row.lease.id == id)
+        self.leased.range((id, FIRST_ROW)..=(id, LAST_ROW)).map(|(_, row)| row.as_ref())
+    }
+
+    /// Returns the rows of all who offer some content.
+    pub(crate) fn rows_with_root(&self, root: &Root) -> impl Iterator<Item = &LeasedRow> {
+        self.roots.range((*root, FIRST_ROW)..=(*root, LAST_ROW)).filter_map(|(_, place)| self.find_row(*place))
     }
 
     pub(crate) fn holders(&self, id: LeaseId) -> impl Iterator<Item = (Holder, &Hit)> {
@@ -203,7 +216,7 @@ mod tests {
 
     fn read(payload: Vec<u8>) -> Option<KeepingRow> {
         let payload = Blob::new(payload).unwrap();
-        let subgroup = OverlayAddr(0);
+        let subgroup = FIRST_ROW.0;
         KeepingRow::read(&Hit { key: ROW_KEY, expiry_day: 0, payload, subgroup, registration: 0, reference: None })
     }
 

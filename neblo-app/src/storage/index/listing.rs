@@ -31,7 +31,9 @@ const MAX_LISTS_READ: usize = 256;
 
 /// Names a row of the catalogue by its subgroup and number.
 pub(crate) type RowId = (OverlayAddr, u64);
-type Payload = neblo_protocol::Blob<{ neblo_protocol::interface::MAX_PUBLICATION }>;
+pub(super) const FIRST_ROW: RowId = (OverlayAddr(0), 0);
+pub(super) const LAST_ROW: RowId = (OverlayAddr(u128::MAX), u64::MAX);
+pub(crate) type Payload = neblo_protocol::Blob<{ neblo_protocol::interface::MAX_PUBLICATION }>;
 
 /// The order of hits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,18 +54,20 @@ pub(crate) enum Order {
 #[derive(Debug)]
 struct Listed {
     entry: Entry,
+    key: [u8; 32],
+    expiry_day: u32,
     payload: Payload,
     /// The day from which on it is shared, and a number that grows with the time at which this node has heard of it.
     age: (Option<u32>, u64),
     is_folder: bool,
     /// They are checked when a search first needs them.
-    signatures: OnceLock<Signatures>,
+    signatures: OnceLock<Box<Signatures>>,
 }
 
 impl Listed {
     fn signatures(&self) -> &Signatures {
         self.signatures.get_or_init(|| {
-            Metadata::decode(&self.payload).map(|it| Signatures::read(&self.payload, &it)).unwrap_or_default()
+            Box::new(Metadata::decode(&self.payload).map(|it| Signatures::read(&self.payload, &it)).unwrap_or_default())
         })
     }
 }
@@ -101,7 +105,8 @@ pub(crate) struct Findings {
 /// of a word.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
-    listed: BTreeMap<RowId, Listed>,
+    listed: BTreeMap<RowId, Box<Listed>>,
+    roots: BTreeSet<(Root, RowId)>,
     /// Lists of files by their folder, and the folder of each.
     inside: BTreeMap<(Root, RowId), Inside>,
     folders: BTreeMap<RowId, Root>,
@@ -110,15 +115,16 @@ pub(crate) struct Listing {
 impl Listing {
     /// Adds a row, or replaces it. It ignores rows that are neither files, folders nor lists of files. `arrival` grows with time.
     pub(crate) fn insert(&mut self, hit: Hit, arrival: u64) {
-        let (place, payload) = ((hit.subgroup, hit.registration), hit.payload);
+        let Hit { key, expiry_day, payload, subgroup, registration, .. } = hit;
+        let place = (subgroup, registration);
         self.remove(place);
         if let Ok(metadata) = Metadata::decode(&payload) {
             if metadata.is_listed() {
                 let (age, is_folder) = ((Metadata::decode_since(&payload), arrival), metadata.kind == Kind::Collection);
-                self.listed.insert(
-                    place,
-                    Listed { entry: Entry::new(&metadata), payload, age, is_folder, signatures: OnceLock::new() },
-                );
+                let entry = Entry::new(&metadata);
+                let listed = Listed { entry, key, expiry_day, payload, age, is_folder, signatures: OnceLock::new() };
+                self.listed.insert(place, Box::new(listed));
+                self.roots.insert((metadata.root, place));
             }
         } else if let Some(list) = FileList::decode(&payload) {
             self.inside.insert((list.folder, place), Inside { words: write_words(list.list_names()), payload });
@@ -127,10 +133,33 @@ impl Listing {
     }
 
     pub(crate) fn remove(&mut self, place: RowId) {
-        self.listed.remove(&place);
+        if let Some(listed) = self.listed.remove(&place) {
+            self.roots.remove(&(listed.entry.root, place));
+        }
         if let Some(folder) = self.folders.remove(&place) {
             self.inside.remove(&(folder, place));
         }
+    }
+
+    fn list_with_root(&self, root: Root) -> impl Iterator<Item = (RowId, &Listed)> {
+        let places = self.roots.range((root, FIRST_ROW)..=(root, LAST_ROW));
+        places.filter_map(|(_, place)| Some((*place, self.listed.get(place)?.as_ref())))
+    }
+
+    /// Lists the rows that offer some content. It reads no others.
+    pub(crate) fn list_hits(&self, root: Root) -> Vec<Hit> {
+        let mut hits = Vec::new();
+        for ((subgroup, registration), listed) in self.list_with_root(root) {
+            let Listed { key, expiry_day, .. } = *listed;
+            let payload = listed.payload.clone();
+            hits.push(Hit { key, expiry_day, payload, subgroup, registration, reference: None });
+        }
+        hits
+    }
+
+    /// Lists the publisher of each of those.
+    pub(crate) fn list_publishers(&self, root: Root) -> Vec<Publisher> {
+        self.list_with_root(root).map(|(_, listed)| listed.signatures().publisher).collect()
     }
 
     /// Finds up to `limit` files and folders, one for each content. Whole words come before parts of words.
@@ -167,13 +196,11 @@ impl Listing {
 
     /// Finds out who has published the hits, and puts those last that are outdated.
     fn check_versions(&self, hits: &mut [Finding]) {
-        let mut rows: BTreeMap<_, Vec<&Listed>> = hits.iter().map(|hit| (hit.metadata.root, Vec::new())).collect();
-        for listed in self.listed.values() {
-            rows.entry(listed.entry.root).and_modify(|same| same.push(listed));
-        }
+        let roots: BTreeSet<_> = hits.iter().map(|hit| hit.metadata.root).collect();
         let versioned: Vec<_> = self.listed.values().filter(|it| !it.entry.tags.is_empty()).collect();
         let mut verdicts = BTreeMap::new();
-        for (root, same) in rows {
+        for root in roots {
+            let same: Vec<_> = self.list_with_root(root).map(|(_, listed)| listed).collect();
             let is_newer = Matcher::new(&find_newer(&root), Strictness::Words);
             let newer: Vec<_> =
                 versioned.iter().filter(|it| it.entry.root != root && is_newer.matches(&it.entry)).collect();
@@ -224,7 +251,7 @@ impl Listing {
     }
 
     fn list_inside(&self, folder: Root) -> impl Iterator<Item = &Inside> {
-        let all = self.inside.range((folder, (OverlayAddr(0), 0))..);
+        let all = self.inside.range((folder, FIRST_ROW)..);
         all.take_while(move |((root, _), _)| *root == folder).map(|(_, list)| list)
     }
 

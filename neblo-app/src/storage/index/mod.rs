@@ -5,13 +5,15 @@
 //! | a user, in the catalogue | `listing` |
 //! | another node, at this leader | [`Index`] |
 //!
-//! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers, and `revocations` what publishers have taken back.
+//! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers, `revocations` what publishers have taken back,
+//! and `signed` the versions behind `neblo-follow:` links.
 
 mod entry;
 mod leases;
 mod listing;
 mod matcher;
 mod revocations;
+mod signed;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,6 +36,7 @@ use crate::{
 };
 pub(crate) use listing::{Finding, Listing, Order};
 pub(crate) use revocations::Changes;
+pub(crate) use signed::SignedRows;
 
 /// Searches that may wait. Further ones are refused.
 const QUEUE: usize = 256;

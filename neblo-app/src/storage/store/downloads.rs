@@ -2,9 +2,12 @@
 //!
 //! [`PartFile`](crate::content::PartFile) stores the received ranges beside the data. The database holds everything else.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
-use rusqlite::{OptionalExtension, Row, params};
+use rusqlite::{Connection, OptionalExtension, Params, Row, params};
 use serde::{Deserialize, Serialize};
 
 use super::{Store, StoreError, decode_path, encode_path};
@@ -39,6 +42,19 @@ pub(crate) struct NewDownload {
     pub hidden: bool,
     /// Whether it may continue with fewer than four subgroup members.
     pub allow_weak: bool,
+}
+
+/// The choices that each new request for a download replaces.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct DownloadOptions {
+    /// The rights that its files do not give, if its user chose them.
+    pub umask: Option<u32>,
+    /// Its place in a published folder, if it is only a part of one.
+    pub inside: Option<String>,
+    /// Unknown keys leave the saved ones as they are.
+    pub publisher: Publisher,
+    pub follow_link: Option<String>,
+    pub is_update: bool,
 }
 
 /// A download.
@@ -130,65 +146,23 @@ const COLUMNS: &str = "id, target, root, destination, part, size, present, overw
 
 impl Store {
     /// Adds a download. An unfinished one with the same root and destination becomes active again.
-    pub(crate) fn add_download(&self, new: &NewDownload) -> Result<DownloadId, StoreError> {
-        let root = new.target.root();
-        // After a restart, the download itself is in the list.
-        let others: i64 = self.read(|db| {
-            db.query_row(
-                "SELECT count(*) FROM downloads WHERE state = 0 AND NOT (root = ? AND destination = ?)",
-                params![&root[..], encode_path(&new.destination)],
-                |row| row.get(0),
-            )
-        })?;
-        if usize::try_from(others).unwrap_or_default() >= MAX_DOWNLOADS {
-            return Err(StoreError::TooMany { what: "unfinished downloads", max: MAX_DOWNLOADS });
-        }
-        let target = new.target.to_string();
-        let is_folder = matches!(&new.target, Target::Link(link) if link.kind == Kind::Collection);
+    pub(crate) fn add_download(&self, new: &NewDownload, options: &DownloadOptions) -> Result<DownloadId, StoreError> {
         let now = self.unix_now();
-        let size = new.size.cast_signed();
-        self.write(|tx| {
-            let before: Option<(DownloadId, i64)> = tx
-                .query_row(
-                    "SELECT id, size FROM downloads WHERE root = ? AND destination = ? AND state <> ? AND follow IS NULL",
-                    params![&root[..], encode_path(&new.destination), DownloadState::Done.code()],
-                    |row| Ok((row.get(0)?, row.get(1)?)),
-                )
-                .optional()?;
-            if let Some((id, known)) = before {
-                // The size of a folder may be known from before.
-                let size = if is_folder { size.max(known) } else { size };
-                tx.execute(
-                    "UPDATE downloads SET target = ?, part = ?, size = ?, overwrite = ?, hidden = ?, allow_weak = ?,
-                         state = 0, error = NULL, updated = ? WHERE id = ?",
-                    params![target, encode_path(&new.part), size, new.overwrite, new.hidden, new.allow_weak, now, id],
-                )?;
-                return Ok(id);
+        let added = self.write(|tx| {
+            // After a restart, the download itself is in the list.
+            let sql = "SELECT (SELECT count(*) FROM downloads WHERE state = 0)
+                       - (SELECT count(*) FROM downloads WHERE destination = ? AND +root = ? AND +state = 0)";
+            let values = params![encode_path(&new.destination), &new.target.root()[..]];
+            let others: i64 = tx.prepare_cached(sql)?.query_row(values, |row| row.get(0))?;
+            if usize::try_from(others).unwrap_or_default() >= MAX_DOWNLOADS {
+                return Ok(None);
             }
-            tx.execute(
-                "INSERT INTO downloads (target, root, destination, part, size, present, overwrite, state, created,
-                     updated, allow_weak, hidden) VALUES (?1, ?2, ?3, ?4, ?5, 0, ?6, 0, ?7, ?7, ?8, ?9)",
-                params![
-                    target,
-                    &root[..],
-                    encode_path(&new.destination),
-                    encode_path(&new.part),
-                    size,
-                    new.overwrite,
-                    now,
-                    new.allow_weak,
-                    new.hidden,
-                ],
-            )?;
-            let id = tx.last_insert_rowid();
-            // Failed downloads with data go last, because they count towards the disk limit.
-            tx.execute(
-                "DELETE FROM downloads WHERE state <> 0 AND id NOT IN
-                     (SELECT id FROM downloads ORDER BY state = 2 AND present > 0 DESC, id DESC LIMIT ?)",
-                [i64::try_from(MAX_DOWNLOADS).unwrap_or(i64::MAX)],
-            )?;
-            Ok(id)
-        })
+            let id = put_download(tx, new, now)?;
+            put_options(tx, id, options)?;
+            remove_oldest(tx)?;
+            Ok(Some(id))
+        })?;
+        added.ok_or(StoreError::TooMany { what: "unfinished downloads", max: MAX_DOWNLOADS })
     }
 
     /// Saves the number of bytes received. A power cut may undo this.
@@ -248,11 +222,6 @@ impl Store {
         self.read_value("SELECT inside FROM downloads WHERE id = ?", [id])
     }
 
-    /// Saves it.
-    pub(crate) fn set_download_inside(&self, id: DownloadId, inside: Option<&str>) -> Result<(), StoreError> {
-        self.execute("UPDATE downloads SET inside = ? WHERE id = ?", params![inside, id]).map(drop)
-    }
-
     /// Saves the version that a download fetches now.
     pub(crate) fn set_download_version(&self, id: DownloadId, version: &NewDownload) -> Result<(), StoreError> {
         let NewDownload { target, destination, part, size, .. } = version;
@@ -275,20 +244,33 @@ impl Store {
         id: DownloadId,
         change: impl FnOnce(&mut DownloadDetails),
     ) -> Result<(), StoreError> {
-        self.write(|tx| {
-            let saved = tx.query_row("SELECT (SELECT details FROM downloads WHERE id = ?)", [id], |row| row.get(0))?;
-            let mut details = decode_details(saved);
-            change(&mut details);
-            let changed = serde_json::to_string(&details).ok();
-            tx.execute("UPDATE downloads SET details = ? WHERE id = ?", params![changed, id]).map(drop)
-        })
+        self.write(|tx| change_details(tx, id, change))
     }
 
     /// All downloads, in the order of their start.
     pub(crate) fn downloads(&self) -> Result<Vec<Download>, StoreError> {
+        self.select_downloads("ORDER BY id", [])
+    }
+
+    /// The downloads to this path, in the same order.
+    pub(crate) fn downloads_to(&self, destination: &Path) -> Result<Vec<Download>, StoreError> {
+        self.select_downloads("WHERE destination = ? ORDER BY id", [encode_path(destination)])
+    }
+
+    /// The last download of some content.
+    pub(crate) fn last_download_of(&self, root: &Root) -> Result<Option<Download>, StoreError> {
+        Ok(self.select_downloads("WHERE root = ? ORDER BY id DESC LIMIT 1", [&root[..]])?.pop())
+    }
+
+    /// The active and the failed downloads that are known to take disk space.
+    pub(crate) fn partial_downloads(&self) -> Result<Vec<Download>, StoreError> {
+        self.select_downloads("WHERE state IN (0, 2) AND (present <> 0 OR overhead <> 0)", [])
+    }
+
+    fn select_downloads(&self, clauses: &str, values: impl Params) -> Result<Vec<Download>, StoreError> {
         let rows = self.read(|db| {
-            db.prepare(&format!("SELECT {COLUMNS} FROM downloads ORDER BY id"))?
-                .query_map([], read)?
+            db.prepare_cached(&format!("SELECT {COLUMNS} FROM downloads {clauses}"))?
+                .query_map(values, read)?
                 .collect::<rusqlite::Result<Vec<_>>>()
         })?;
         rows.into_iter().map(|row| row.ok_or_else(|| self.row_error("download"))).collect()
@@ -302,21 +284,76 @@ impl Store {
 
     /// One download.
     pub(crate) fn download(&self, id: DownloadId) -> Result<Option<Download>, StoreError> {
-        let row = self
-            .read(|db| db.query_row(&format!("SELECT {COLUMNS} FROM downloads WHERE id = ?"), [id], read).optional())?;
-        row.map(|row| row.ok_or_else(|| self.row_error("download"))).transpose()
+        Ok(self.select_downloads("WHERE id = ?", [id])?.pop())
     }
 
     /// Removes one download from the list, or all without an `id`. Unfinished ones and all files stay. Returns the removed ones.
     pub(crate) fn forget_downloads(&self, id: Option<DownloadId>) -> Result<Vec<Download>, StoreError> {
         let rows: Vec<_> = self.write(|tx| {
-            tx.prepare(&format!("DELETE FROM downloads WHERE state <> 0 AND id = ifnull(?, id) RETURNING {COLUMNS}"))?
-                .query_map([id], read)?
+            tx.prepare(&format!("DELETE FROM downloads WHERE state <> 0 AND id BETWEEN ? AND ? RETURNING {COLUMNS}"))?
+                .query_map([id.unwrap_or(0), id.unwrap_or(DownloadId::MAX)], read)?
                 .collect::<rusqlite::Result<_>>()
         })?;
         self.wipe()?;
         rows.into_iter().map(|row| row.ok_or_else(|| self.row_error("download"))).collect()
     }
+}
+
+/// Inserts a download, or makes the unfinished one with its root and destination active again.
+fn put_download(db: &Connection, new: &NewDownload, now: i64) -> rusqlite::Result<DownloadId> {
+    let NewDownload { overwrite, hidden, allow_weak, .. } = *new;
+    let (target, root, size) = (new.target.to_string(), &new.target.root()[..], new.size.cast_signed());
+    let (destination, part) = (encode_path(&new.destination), encode_path(&new.part));
+    let sql = "SELECT id, size FROM downloads WHERE destination = ? AND +root = ? AND state <> 1 AND follow IS NULL";
+    let before: Option<(DownloadId, i64)> =
+        db.prepare_cached(sql)?.query_row(params![destination, root], |row| row.try_into()).optional()?;
+    let Some((id, known)) = before else {
+        let sql = "INSERT INTO downloads (target, root, destination, part, size, present, overwrite, state, created,
+                       updated, allow_weak, hidden) VALUES (?1, ?2, ?3, ?4, ?5, 0, ?6, 0, ?7, ?7, ?8, ?9)";
+        let values = params![target, root, destination, part, size, overwrite, now, allow_weak, hidden];
+        return db.prepare_cached(sql)?.insert(values);
+    };
+    // The size of a folder may be known from before.
+    let is_folder = matches!(&new.target, Target::Link(link) if link.kind == Kind::Collection);
+    let size = if is_folder { size.max(known) } else { size };
+    let sql = "UPDATE downloads SET target = ?, part = ?, size = ?, overwrite = ?, hidden = ?, allow_weak = ?,
+                   state = 0, error = NULL, updated = ? WHERE id = ?";
+    db.execute(sql, params![target, part, size, overwrite, hidden, allow_weak, now, id])?;
+    Ok(id)
+}
+
+fn put_options(db: &Connection, id: DownloadId, options: &DownloadOptions) -> rusqlite::Result<()> {
+    let sql = "UPDATE downloads SET umask = ?, inside = ? WHERE id = ?";
+    db.prepare_cached(sql)?.execute(params![options.umask, options.inside, id])?;
+    change_details(db, id, |details| {
+        if options.publisher.is_known() {
+            details.publisher = options.publisher;
+        }
+        details.follow_link.clone_from(&options.follow_link);
+        details.is_update = options.is_update;
+    })
+}
+
+/// Shortens the list to [`MAX_DOWNLOADS`]. Failed downloads with data make way only for others of their kind, because they count towards
+/// the disk limit.
+fn remove_oldest(db: &Connection) -> rusqlite::Result<()> {
+    let without_data = "DELETE FROM downloads WHERE id IN
+        (SELECT id FROM downloads WHERE +state <> 0 AND NOT (state = 2 AND present > 0) ORDER BY id
+         LIMIT max(0, (SELECT count(*) FROM downloads) - ?))";
+    let with_data = "DELETE FROM downloads WHERE id IN
+        (SELECT id FROM downloads WHERE state = 2 AND present > 0 ORDER BY id DESC LIMIT -1 OFFSET ?)";
+    for sql in [without_data, with_data] {
+        db.prepare_cached(sql)?.execute([i64::try_from(MAX_DOWNLOADS).unwrap_or(i64::MAX)])?;
+    }
+    Ok(())
+}
+
+fn change_details(db: &Connection, id: DownloadId, change: impl FnOnce(&mut DownloadDetails)) -> rusqlite::Result<()> {
+    let sql = "SELECT (SELECT details FROM downloads WHERE id = ?)";
+    let mut details = decode_details(db.prepare_cached(sql)?.query_row([id], |row| row.get(0))?);
+    change(&mut details);
+    let changed = serde_json::to_string(&details).ok();
+    db.prepare_cached("UPDATE downloads SET details = ? WHERE id = ?")?.execute(params![changed, id]).map(drop)
 }
 
 fn decode_details(saved: Option<String>) -> DownloadDetails {

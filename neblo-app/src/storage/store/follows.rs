@@ -43,6 +43,20 @@ impl Store {
         })
     }
 
+    /// Finds the download that follows this link into this folder.
+    pub(crate) fn find_follow(&self, link: &str, folder: &Path) -> Result<Option<DownloadId>, StoreError> {
+        let sql =
+            "SELECT id FROM downloads WHERE CASE WHEN json_valid(follow) THEN follow ->> 'link' END = ? ORDER BY id";
+        let ids: Vec<DownloadId> =
+            self.read(|db| db.prepare_cached(sql)?.query_map([link], |row| row.get(0))?.collect())?;
+        for id in ids {
+            if self.follow(id)?.is_some_and(|follow| follow.folder == folder) {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
+    }
+
     /// Makes such a download active, with the options of a new command.
     pub(crate) fn set_follow_options(
         &self,

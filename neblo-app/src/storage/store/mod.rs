@@ -36,7 +36,7 @@ use super::own_files;
 use crate::tasks;
 
 pub(crate) use copies::PREVIEWS_ENDING;
-pub(crate) use downloads::{Download, DownloadId, DownloadState, MAX_DOWNLOADS, NewDownload};
+pub(crate) use downloads::{Download, DownloadId, DownloadOptions, DownloadState, MAX_DOWNLOADS, NewDownload};
 pub(crate) use follows::Follow;
 pub(crate) use kept::RefusedCopy;
 pub(crate) use lock::is_locked;

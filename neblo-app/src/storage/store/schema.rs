@@ -182,6 +182,13 @@ pub(super) const MIGRATIONS: &[&str] = &[
     CREATE INDEX publications_by_patch ON publications (patch) WHERE patch IS NOT NULL;
     CREATE INDEX entries_by_patch ON collection_entries (patch) WHERE patch IS NOT NULL;
 ",
+    "
+    -- With these, a download reads no other downloads, and no publications.
+    CREATE INDEX downloads_by_destination ON downloads (destination);
+    CREATE INDEX downloads_by_root ON downloads (root);
+    CREATE INDEX downloads_by_state ON downloads (state);
+    CREATE INDEX publications_by_source ON publications (coalesce(real_path, original, path));
+",
 ];
 
 /// The first schema that names the node's own copies by relative paths.

@@ -15,18 +15,34 @@ pub(crate) struct SharedPath {
 impl Store {
     /// Lists the sources above, at and below `path`.
     pub(crate) fn list_related_sources(&self, path: &Path) -> Result<Vec<SharedPath>, StoreError> {
-        let sql = "SELECT source, CASE WHEN json_valid(upkeep) THEN upkeep ->> 'follow' IS 1 END
-                   FROM (SELECT coalesce(real_path, original, path) AS source, upkeep FROM publications)
-                   WHERE substr(?1, 1, length(source)) = source OR substr(source, 1, length(?1)) = ?1";
-        let mut found = self.read(|db| {
-            let read = |row: &rusqlite::Row<'_>| {
-                let is_followed = row.get::<_, Option<bool>>(1)?.unwrap_or_default();
-                Ok(SharedPath { path: decode_path(&row.get::<_, Vec<u8>>(0)?), is_followed })
-            };
-            db.prepare(sql)?.query_map([encode_path(path)], read)?.collect::<rusqlite::Result<Vec<_>>>()
+        let sql =
+            "SELECT coalesce(real_path, original, path), CASE WHEN json_valid(upkeep) THEN upkeep ->> 'follow' IS 1 END
+                   FROM publications WHERE coalesce(real_path, original, path) BETWEEN ? AND ?";
+        let read = |row: &rusqlite::Row<'_>| {
+            let is_followed = row.get::<_, Option<bool>>(1)?.unwrap_or_default();
+            Ok(SharedPath { path: decode_path(&row.get::<_, Vec<u8>>(0)?), is_followed })
+        };
+        let mut found = Vec::new();
+        self.read(|db| {
+            let mut select = db.prepare_cached(sql)?;
+            for range in list_related_ranges(path) {
+                for source in select.query_map(range, read)? {
+                    found.push(source?);
+                }
+            }
+            Ok(())
         })?;
-        // The query also finds `/a/photos 2` for `/a/photos`.
+        // The ranges also have `/a/photos 2` for `/a/photos`.
         found.retain(|it| it.path.starts_with(path) || path.starts_with(&it.path));
         Ok(found)
     }
+}
+
+/// Lists the first and the last encoding of the paths at and below `path`, and then those of each folder above it.
+fn list_related_ranges(path: &Path) -> Vec<[Vec<u8>; 2]> {
+    let first = encode_path(path);
+    let last = [&first[..], &[u8::MAX]].concat();
+    // The path of a shared folder may end in a separator.
+    let above = path.ancestors().skip(1).map(|folder| [encode_path(folder), encode_path(&folder.join(""))]);
+    std::iter::once([first, last]).chain(above).collect()
 }

@@ -55,7 +55,7 @@ fn download(root: Root, destination: &str) -> NewDownload {
 fn everything_survives_reopening() {
     let (dir, store) = open();
     let row = store.put_publication(&publication([1; 32]), &[entry("x", [3; 32])]).unwrap();
-    let id = store.add_download(&download([2; 32], "/tmp/out")).unwrap();
+    let id = store.add_download(&download([2; 32], "/tmp/out"), &Default::default()).unwrap();
     store.set_setting("port", "4001").unwrap();
     drop(store);
     let store = Store::open(dir.path()).unwrap();
@@ -213,18 +213,18 @@ fn a_failed_write_changes_nothing() {
 #[test]
 fn an_unfinished_download_keeps_its_number() {
     let (_dir, store) = open();
-    let id = store.add_download(&download([1; 32], "/a")).unwrap();
+    let id = store.add_download(&download([1; 32], "/a"), &Default::default()).unwrap();
     store.set_download_present(id, 50).unwrap();
     assert!(!store.download(id).unwrap().unwrap().allow_weak);
     store.allow_weak_download(id).unwrap();
     assert!(store.download(id).unwrap().unwrap().allow_weak);
     store.set_download_state(id, DownloadState::Failed, Some("disk full")).unwrap();
     assert_eq!(store.download(id).unwrap().unwrap().error.unwrap(), "disk full");
-    assert_eq!(store.add_download(&download([1; 32], "/a")).unwrap(), id);
+    assert_eq!(store.add_download(&download([1; 32], "/a"), &Default::default()).unwrap(), id);
     let again = store.download(id).unwrap().unwrap();
     assert_eq!((again.state, again.error, again.present), (DownloadState::Active, None, 50));
     store.set_download_state(id, DownloadState::Done, None).unwrap();
-    let other = store.add_download(&download([1; 32], "/a")).unwrap();
+    let other = store.add_download(&download([1; 32], "/a"), &Default::default()).unwrap();
     assert_ne!(other, id);
     let ids = |all: Vec<Download>| all.iter().map(|it| it.id).collect::<Vec<_>>();
     assert!(store.forget_downloads(Some(other)).unwrap().is_empty());
@@ -235,7 +235,7 @@ fn an_unfinished_download_keeps_its_number() {
 #[test]
 fn deleted_data_leaves_the_disk() {
     let (dir, store) = open();
-    let id = store.add_download(&download([1; 32], "/secret-place")).unwrap();
+    let id = store.add_download(&download([1; 32], "/secret-place"), &Default::default()).unwrap();
     store.set_download_state(id, DownloadState::Done, None).unwrap();
     let secret = Publication { path: "/secret-source".into(), ..publication([1; 32]) };
     let row = store.put_publication(&secret, &[]).unwrap();
@@ -255,9 +255,9 @@ fn the_size_of_a_folder_is_that_of_its_files_once_it_is_known() {
     let (_dir, store) = open();
     let link = Link { network: "n".into(), root: [1; 32], len: 100, name: "photos".into(), kind: Kind::Collection };
     let folder = NewDownload { target: Target::Link(link), ..download([1; 32], "/photos") };
-    let id = store.add_download(&folder).unwrap();
+    let id = store.add_download(&folder, &Default::default()).unwrap();
     store.set_download_size(id, 5000, 70).unwrap();
-    assert_eq!(store.add_download(&folder).unwrap(), id);
+    assert_eq!(store.add_download(&folder, &Default::default()).unwrap(), id);
     let again = store.download(id).unwrap().unwrap();
     assert_eq!((again.size, again.overhead), (5000, 70));
 }
@@ -316,9 +316,22 @@ async fn async_code_can_use_it() {
 }
 
 #[test]
+fn sources_above_at_and_below_a_path_are_related_to_it() {
+    let (_dir, store) = open();
+    let paths = ["/a/", "/a/b", "/a/b/c", "/a/b/c/d", "/a/b 2", "/a/b/c 2", "/a/b/e", "/f"];
+    for (number, path) in (1..).zip(paths) {
+        store.put_publication(&Publication { path: path.into(), ..publication([number; 32]) }, &[]).unwrap();
+    }
+    let mut found: Vec<_> =
+        store.list_related_sources(Path::new("/a/b/c")).unwrap().into_iter().map(|it| it.path).collect();
+    found.sort();
+    assert_eq!(found, paths[..4].iter().map(PathBuf::from).collect::<Vec<_>>());
+}
+
+#[test]
 fn the_last_download_that_fits_can_be_resumed() {
     let (_dir, store) = open();
-    let add = |number: usize| store.add_download(&download([1; 32], &format!("/tmp/{number}")));
+    let add = |number: usize| store.add_download(&download([1; 32], &format!("/tmp/{number}")), &Default::default());
     let ids: Vec<_> = (0..MAX_DOWNLOADS).map(|number| add(number).unwrap()).collect();
     assert_eq!(add(0).unwrap(), ids[0]);
     assert!(matches!(add(MAX_DOWNLOADS), Err(StoreError::TooMany { .. })));
@@ -327,7 +340,8 @@ fn the_last_download_that_fits_can_be_resumed() {
 #[test]
 fn a_failed_download_with_data_stays_in_the_list_longer_than_finished_ones() {
     let (_dir, store) = open();
-    let add = |number: usize| store.add_download(&download([1; 32], &format!("/tmp/{number}"))).unwrap();
+    let add =
+        |number: usize| store.add_download(&download([1; 32], &format!("/tmp/{number}")), &Default::default()).unwrap();
     let (failed, done) = (add(0), add(1));
     store.set_download_present(failed, 50).unwrap();
     store.set_download_state(failed, DownloadState::Failed, None).unwrap();

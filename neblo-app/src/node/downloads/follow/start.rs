@@ -137,14 +137,15 @@ impl Downloads {
         seen_before: Option<Root>,
     ) -> Result<(), NodeProblem> {
         let destination = &download.destination;
-        let is_earlier = |it: &&Download| {
-            it.state == DownloadState::Done && it.destination == *destination && Some(it.root) == seen_before
-        };
-        let files = match self.node.store().downloads()?.iter().find(is_earlier).map(|it| it.target.parse()) {
-            _ if is_whole => list_present(&download.link, destination),
-            Some(Ok(Target::Link(earlier))) if !download.overwrite => list_published(&earlier, self.node.data.path()),
-            _ => None,
-        };
+        let is_earlier = |it: &&Download| it.state == DownloadState::Done && Some(it.root) == seen_before;
+        let files =
+            match self.node.store().downloads_to(destination)?.iter().find(is_earlier).map(|it| it.target.parse()) {
+                _ if is_whole => list_present(&download.link, destination),
+                Some(Ok(Target::Link(earlier))) if !download.overwrite => {
+                    list_published(&earlier, self.node.data.path())
+                }
+                _ => None,
+            };
         let Some(files) = files else { return check_destination(download, false) };
         let name = destination.file_name().unwrap_or_default().to_string_lossy();
         let locate =
