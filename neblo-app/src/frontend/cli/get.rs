@@ -1,5 +1,6 @@
 //! `neblo get`.
 
+mod ahead;
 mod following;
 mod printer;
 mod user_folder;
@@ -7,6 +8,7 @@ mod writer;
 
 use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -14,6 +16,7 @@ use neblo_platform::{paths::ends_in_separator, shell::END_OF_INPUT, signals::Sig
 use tokio::time::{Instant, timeout};
 
 use self::{
+    ahead::{Ahead, EarlyRequest},
     printer::Printer,
     user_folder::{Destination, is_there},
     writer::Writer,
@@ -111,6 +114,15 @@ async fn read_pasted_lines(env: &Env, texts: &[String]) -> Result<Option<Vec<Str
     }
 }
 
+/// What a command keeps from one target to the next.
+struct Course {
+    ahead: Ahead,
+    /// Warnings that the user has seen.
+    warned: Vec<String>,
+    /// It listens from the first download on, so that no Ctrl-C falls between two of them.
+    signals: Option<Signals>,
+}
+
 impl Get {
     pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
         let into = self.take_output()?;
@@ -144,9 +156,10 @@ impl Get {
                 .hint("name a folder that exists"));
         }
         let mut batch = Batch::new(env.out, targets.len());
-        let mut warned = Vec::new();
+        let ahead = Ahead::new(targets.iter().map(|(target, _)| target));
+        let mut course = Course { ahead, warned: Vec::new(), signals: None };
         for (target, follow_link) in &targets {
-            let fetched = self.fetch(env, (target, follow_link.as_ref()), &into, &mut warned).await;
+            let fetched = self.fetch(env, (target, follow_link.as_ref()), &into, &mut course).await;
             batch.record(name_target(target), fetched)?;
         }
         batch.finish("downloaded", "see the messages above, then run the same command again")
@@ -185,7 +198,7 @@ impl Get {
         env: &Env,
         (wanted, follow_link): (&Wanted, Option<&FollowLink>),
         into: &Path,
-        warned: &mut Vec<String>,
+        Course { ahead, warned, signals }: &mut Course,
     ) -> Result<(), Problem> {
         // If nodes of several networks run, the link selects one. Hints then name its network.
         let network = match wanted.publication() {
@@ -193,22 +206,26 @@ impl Get {
             _ => env.network.clone(),
         };
         let env = &Env { data_dirs: env.data_dirs.clone(), network, out: env.out };
+        let early = ahead.advance();
         let client = env.client()?;
-        env.ask_about_small_circle(&client, self.allow_weak).await?;
+        if early.is_none() {
+            env.ask_about_small_circle(&client, self.allow_weak).await?;
+        }
         let mut printer = Printer::new(env.out, into, warned);
-        // If the terminal closes, the command ends, but the node continues the download.
-        let mut signals = Signals::listen_without_hangup()
-            .map_err(|error| Problem::failed(format!("cannot wait for signals: {error}")))?;
+        let signals = match signals {
+            Some(signals) => signals,
+            // If the terminal closes, the command ends, but the node continues the download.
+            None => signals.insert(
+                Signals::listen_without_hangup()
+                    .map_err(|error| Problem::failed(format!("cannot wait for signals: {error}")))?,
+            ),
+        };
         let fetched = tokio::select! {
-            fetched = self.watch(env, &client, (wanted, follow_link), into, &mut printer) => fetched,
-            () = signals.wait_for_signal() => Err(match printer.transfer {
-                None => Problem::new(Code::Interrupted, "interrupted"),
-                // `select!` has dropped `watch`, so the node sees that this command no longer waits. A second Ctrl-C ends it
-                // at once.
-                Some(id) => tokio::select! {
-                    stopped = stop(&client, id) => stopped,
-                    () = signals.wait_for_second_signal() => report_running(id),
-                },
+            fetched = self.watch(env, &client, (wanted, follow_link), into, (early, &mut *ahead), &mut printer) => fetched,
+            // `select!` has dropped `watch`, so the node sees that this command no longer waits. A second Ctrl-C ends it at once.
+            () = signals.wait_for_signal() => Err(tokio::select! {
+                stopped = stop_all(&client, printer.transfer, ahead) => stopped,
+                () = signals.wait_for_second_signal() => printer.transfer.map_or_else(report_interruption, report_running),
             }),
         };
         printer.clear();
@@ -222,12 +239,14 @@ impl Get {
         client: &Client,
         (wanted, follow_link): (&Wanted, Option<&FollowLink>),
         into: &Path,
+        (early, ahead): (Option<EarlyRequest>, &mut Ahead),
         printer: &mut Printer<'_>,
     ) -> Result<(), Problem> {
-        let mut writer = Writer::choose(into, printer.out).await?;
-        let destination = match writer {
-            Some(_) => None,
-            None => Some(self.look_at(env, into).await?),
+        let mut writer = if early.is_some() { None } else { Writer::choose(into, printer.out).await? };
+        let destination = match (&early, &writer) {
+            (Some(early), _) => Some(early.destination.clone()),
+            (None, Some(_)) => None,
+            (None, None) => Some(Arc::new(self.look_at(env, into).await?)),
         };
         let waits = self.timeout.is_none() && is_read_by_person(printer.out);
         let target = match (wanted, follow_link) {
@@ -238,9 +257,15 @@ impl Get {
         let request = GetRequest {
             target,
             stream: writer.is_some(),
-            ..self.write_options(into, destination.as_ref(), waits, if waits { PATIENCE } else { TIMEOUT })?
+            ..self.write_options(into, destination.as_deref(), waits, if waits { PATIENCE } else { TIMEOUT })?
         };
-        let mut events = client.lines("/v1/get", &request).await?;
+        if let Some(destination) = &destination {
+            ahead.send(client, &request, destination);
+        }
+        let mut events = match early {
+            Some(early) => early.into_events().await?,
+            None => client.lines("/v1/get", &request).await?,
+        };
         // The path of a file that this command writes because the node cannot.
         let mut own_path = None;
         loop {
@@ -264,7 +289,7 @@ impl Get {
                     }
                 }
                 GetEvent::Started { transfer: 0, .. } if destination.is_some() => {
-                    own_path = self.begin_own_file(destination.as_ref(), wanted, event, printer)?;
+                    own_path = self.begin_own_file(destination.as_deref(), wanted, event, printer)?;
                     if own_path.is_none() {
                         return Ok(());
                     }
@@ -371,6 +396,15 @@ fn name_target(wanted: &Wanted) -> String {
     }
 }
 
+/// Stops the present download, if its number is known, and those that began before their turn. Reports the result of the first.
+async fn stop_all(client: &Client, id: Option<u64>, ahead: &mut Ahead) -> Problem {
+    let stopping = async {
+        let Some(id) = id else { return report_interruption() };
+        stop(client, id).await
+    };
+    tokio::join!(stopping, timeout(STOP_WITHIN, ahead.stop())).0
+}
+
 /// Asks the node to stop the download and reports the result.
 async fn stop(client: &Client, id: u64) -> Problem {
     let interrupted = |message: String| Problem::new(Code::Interrupted, message);
@@ -391,6 +425,10 @@ async fn stop(client: &Client, id: u64) -> Problem {
         },
         _ => report_running(id),
     }
+}
+
+fn report_interruption() -> Problem {
+    Problem::new(Code::Interrupted, "interrupted")
 }
 
 fn report_running(id: u64) -> Problem {

@@ -38,7 +38,10 @@ impl<'a> Printer<'a> {
         let hides_output = into.as_os_str() == "-" && std::io::stdout().is_terminal();
         let bar = if out.interactive() && !hides_output { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         bar.set_message("looking for a publisher");
-        bar.enable_steady_tick(TICK);
+        if !bar.is_hidden() {
+            // This starts a thread.
+            bar.enable_steady_tick(TICK);
+        }
         Self {
             out,
             bar,
