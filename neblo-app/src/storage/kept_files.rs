@@ -21,7 +21,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use neblo_durable::{Durability, replace_file, replace_file_with};
+use neblo_durable::{Durability, replace_file_with, sync, sync_folder_of};
 
 #[cfg(test)]
 pub(crate) use self::folder::CAPACITY;
@@ -175,17 +175,22 @@ impl KeptFiles {
     }
 
     /// Saves the list of a folder, or an empty file.
-    pub(crate) fn save_content(&self, root: &Root, bytes: &[u8]) -> io::Result<()> {
-        replace_file(&self.locate(root), bytes)
+    pub(crate) fn save_content(&self, root: &Root, bytes: &[u8], durability: Durability) -> io::Result<()> {
+        replace_file_with(&self.locate(root), bytes, durability)
     }
 
     pub(crate) fn read_manifest(&self, root: &Root) -> Option<Manifest> {
         Manifest::decode_and_free(self.read_content(root)?).ok()
     }
 
-    pub(crate) fn save_attributes(&self, root: &Root, attributes: &[Attributes]) -> io::Result<()> {
+    pub(crate) fn save_attributes(
+        &self,
+        root: &Root,
+        attributes: &[Attributes],
+        durability: Durability,
+    ) -> io::Result<()> {
         let bytes = cbor::encode(&attributes, MAX_ATTRIBUTES).map_err(io::Error::other)?;
-        replace_file(&self.locate(root).with_extension("attributes"), &bytes)
+        replace_file_with(&self.locate(root).with_extension("attributes"), &bytes, durability)
     }
 
     pub(crate) fn read_attributes(&self, root: &Root) -> Vec<Attributes> {
@@ -209,14 +214,20 @@ impl KeptFiles {
         Ok(copies)
     }
 
-    /// Saves the record of a version, unless it is there. Without `is_synced`, the caller syncs the folder.
-    pub(crate) fn save_record(&self, copy: &KeptCopy, is_synced: bool) -> io::Result<()> {
+    /// Saves the record of a version, unless it is there.
+    pub(crate) fn save_record(&self, copy: &KeptCopy, durability: Durability) -> io::Result<()> {
         let (path, bytes) = (self.locate_record(copy.id()), copy.encode().map_err(io::Error::other)?);
         if read_file(&path, MAX_RECORD).is_some_and(|saved| saved == bytes) {
             return Ok(());
         }
-        let durability = if is_synced { Durability::Durable } else { Durability::Lazy };
         self.create().and_then(|()| replace_file_with(&path, &bytes, durability))
+    }
+
+    /// Lets a record outlast a power cut that was saved lazily.
+    pub(crate) fn sync_record(&self, id: LeaseId) -> io::Result<()> {
+        let path = self.locate_record(id);
+        sync(&fs::File::options().write(true).open(&path)?)?;
+        sync_folder_of(&path)
     }
 
     pub(crate) fn remove_record(&self, id: LeaseId) -> io::Result<()> {

@@ -22,6 +22,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use neblo_durable::Durability;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,7 @@ pub(super) use self::{
     read::{CopyReader, Fault},
 };
 use super::{
+    copy_table::CopyTable,
     duty::Duty,
     ledger::{Holding, Ledger, read_standing},
 };
@@ -147,9 +149,11 @@ impl Copies {
             Some(saved) => saved,
             None => KeeperSettings::recover(&data_dir, &owner),
         };
+        let mut copies = CopyTable::default();
+        store.kept_copies()?.into_iter().for_each(|copy| copies.insert(copy));
         let ledger = Ledger {
             size: settings.as_ref().map_or(0, |settings| settings.size),
-            copies: store.kept_copies()?.into_iter().map(|copy| (copy.id(), Arc::new(copy))).collect(),
+            copies,
             duty,
             check_round,
             ..Ledger::default()
@@ -253,9 +257,12 @@ impl Copies {
         if changed.is_empty() {
             return;
         }
-        self.ledger().copies.extend(changed.iter().map(|copy| (copy.id(), Arc::new(copy.clone()))));
+        {
+            let mut ledger = self.ledger();
+            changed.iter().for_each(|copy| ledger.copies.insert(copy.clone()));
+        }
         self.place().untidy.extend(changed.iter().map(|copy| copy.id().key));
-        if let Err(error) = self.store.save_kept_copies(&changed) {
+        if let Err(error) = self.store.save_kept_copies(&changed, Durability::Durable) {
             tracing::warn!(target: "neblo", %error, "cannot save the state of a copy");
         }
     }
@@ -268,12 +275,12 @@ impl Copies {
         self.note(Vec::from_iter((copy != *before).then_some(copy)));
     }
 
-    /// Adds or changes a copy, once folder and database have it for good.
-    fn commit(&self, folder: &KeptFolder, copy: KeptCopy) -> Result<(), CopyError> {
-        folder.find(&copy.id().key).save_record(&copy, true)?;
-        self.store.save_kept_copies(std::slice::from_ref(&copy))?;
+    /// Adds or changes a copy, once folder and database have it.
+    fn commit(&self, folder: &KeptFolder, copy: KeptCopy, durability: Durability) -> Result<(), CopyError> {
+        folder.find(&copy.id().key).save_record(&copy, durability)?;
+        self.store.save_kept_copies(std::slice::from_ref(&copy), durability)?;
         self.place().untidy.insert(copy.id().key);
-        self.ledger().copies.insert(copy.id(), Arc::new(copy));
+        self.ledger().copies.insert(copy);
         Ok(())
     }
 
@@ -366,9 +373,12 @@ impl Copies {
         // If this fails halfway, nothing is left.
         self.place().untidy.insert(key);
         self.save_label(&folder)?;
-        self.save_beginning(&folder, &copy, beginning)?;
+        // Until it is whole, a first version is only progress, unless something makes way for it.
+        let is_progress = evicted.is_empty() && self.ledger().list_versions(key).next().is_none();
+        let durability = if is_progress { Durability::Lazy } else { Durability::Durable };
+        self.save_beginning(&folder, &copy, beginning, durability)?;
         let is_previews = copy.is_previews();
-        self.commit(&folder, copy)?;
+        self.commit(&folder, copy, durability)?;
         if !is_previews {
             self.ledger().strays.remove(&key);
         }
@@ -377,23 +387,32 @@ impl Copies {
         Ok(())
     }
 
-    fn save_beginning(&self, folder: &KeptFolder, copy: &KeptCopy, beginning: &Beginning) -> io::Result<()> {
+    fn save_beginning(
+        &self,
+        folder: &KeptFolder,
+        copy: &KeptCopy,
+        beginning: &Beginning,
+        durability: Durability,
+    ) -> io::Result<()> {
         let (files, root) = (folder.find(&copy.id().key), copy.root());
         files.create()?;
         match &beginning.list {
             Some(list) => {
-                files.save_content(&root, list).and_then(|()| files.build_tree(&root, copy.metadata.len).map(drop))?
+                files.save_content(&root, list, durability)?;
+                files.build_tree(&root, copy.metadata.len)?;
             }
-            None if copy.metadata.len == 0 => files.save_content(&root, &[])?,
+            None if copy.metadata.len == 0 => files.save_content(&root, &[], durability)?,
             None => {}
         }
-        files.save_attributes(&root, &beginning.attributes)
+        // Nobody would notice that they are lost, because missing ones count as the default.
+        let are_default = beginning.attributes.iter().all(|it| *it == Attributes::default());
+        files.save_attributes(&root, &beginning.attributes, if are_default { durability } else { Durability::Durable })
     }
 
     /// Saves the beginning of a copy that has lost it.
     pub(super) fn mend_beginning(&self, id: LeaseId, beginning: &Beginning) -> Result<(), CopyError> {
         let (folder, copy) = self.attached().zip(self.find(id)).ok_or(CopyError::Unavailable)?;
-        self.save_beginning(&folder, &copy, beginning)?;
+        self.save_beginning(&folder, &copy, beginning, Durability::Durable)?;
         self.update(id, |copy| copy.check_round = 0);
         self.tidy_key(id.key);
         Ok(())
@@ -418,7 +437,8 @@ impl Copies {
         for copy in versions {
             let has_ended = !self.ledger().is_live(&copy, today);
             self.place().unlisted.extend(has_ended.then_some(copy.id()));
-            self.commit(&folder, KeptCopy { is_adopted: true, ..KeptCopy::clone(&copy) }).map_err(|error| {
+            let adopted = KeptCopy { is_adopted: true, ..KeptCopy::clone(&copy) };
+            self.commit(&folder, adopted, Durability::Durable).map_err(|error| {
                 let why = if let CopyError::Local(reason) = &error { reason } else { "the disk is full" };
                 NodeProblem::failed(format!("cannot adopt it: {why}"))
             })?;
@@ -524,7 +544,7 @@ impl Copies {
                 }
             }
             // The record comes first, so that a crash leaves no half copy that is served. A full disk must not keep files from going.
-            let record = files.save_record(&copy, is_synced);
+            let record = files.save_record(&copy, if is_synced { Durability::Durable } else { Durability::Lazy });
             saved = saved.and(record.or_else(|error| if removed.contains(&copy.id()) { Ok(()) } else { Err(error) }));
             changed.extend((copy != **before).then_some(copy));
         }

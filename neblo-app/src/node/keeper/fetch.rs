@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Keeper,
+    Keeper, SMALL_SPACE,
     copies::{Beginning, Copies, CopyError},
     growth::{Growth, STEP},
     sources::CopySources,
@@ -120,10 +120,13 @@ impl Keeper {
 
     /// Lets friends fetch the copy while it grows. A recent one that is listed may become urgent.
     fn register_growth(&self, id: LeaseId, task: &Task, growth: &Arc<Growth>, urgency: watch::Sender<bool>) {
-        let (since_day, sequence) = match task {
+        let (since_day, sequence, space) = match task {
             Task::Deposit(_) | Task::Check => return,
-            Task::Take(row) => (Metadata::decode_since(&row.hit.payload), None),
-            Task::Complete => self.copies().find(id).map_or((None, None), |copy| (copy.since_day, Some(copy.sequence))),
+            Task::Take(row) => (Metadata::decode_since(&row.hit.payload), None, estimate_space(row.bytes, 0)),
+            Task::Complete => {
+                let copy = self.copies().find(id);
+                copy.map_or((None, None, 0), |copy| (copy.since_day, Some(copy.sequence), copy.space))
+            }
         };
         let is_recent = since_day.is_none_or(|day| self.node.today().abs_diff(day) <= 1);
         let is_new_version = self.copies().ledger().list_relatives(id.key, false).any(|relative| relative.id() != id);
@@ -131,7 +134,10 @@ impl Keeper {
         let mut state = self.state();
         state.growing.insert(id, growth.clone());
         self.shared.new_copies.send_replace(());
-        if self.is_fast() && is_listed && (is_recent || is_new_version) {
+        let may_be_urgent = self.is_fast() && is_listed && (is_recent || is_new_version);
+        if may_be_urgent && space <= SMALL_SPACE {
+            state.urgency.add_small(id, &urgency);
+        } else if may_be_urgent {
             state.urgency.add(id, sequence, urgency);
         }
     }
@@ -203,10 +209,21 @@ impl CopyJob {
             }
         };
         self.fetch_files(missing).await?;
-        let findings = self.read(Copies::prepare_finish).await?;
-        self.change(move |copies, _, _| copies.finish(findings)).await?;
+        self.finish().await?;
         crate::tasks::spawn(self.fetcher.finish());
         Ok(())
+    }
+
+    /// Reports the copy as kept. It syncs between the changes, so other jobs do not wait for that.
+    async fn finish(&self) -> Result<(), CopyError> {
+        let findings = self.read(Copies::prepare_finish).await?;
+        let (is_staged, findings) =
+            self.keeper.change(move |copies| (copies.stage_finish(&findings), findings)).await?;
+        if is_staged? {
+            let files = self.files.clone();
+            self.read(move |_, id| Ok(files.sync_record(id)?)).await?;
+        }
+        self.change(move |copies, _, _| copies.finish(findings)).await
     }
 
     /// Gets the list of a folder, or a piece of a file. So a publication takes room only after its source has answered.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{
+    copy_table::CopyTable,
     duty::Duty,
     quota::{Quota, Rank},
 };
@@ -50,7 +51,7 @@ pub(super) struct CopyRow {
 pub(super) struct Ledger {
     /// Most bytes of all copies.
     pub(super) size: u64,
-    pub(super) copies: BTreeMap<LeaseId, Arc<KeptCopy>>,
+    pub(super) copies: CopyTable,
     /// The space of files without a record, by their key. Release 0.2.2 wrote none. A lease for that key makes them a copy again.
     pub(super) strays: BTreeMap<LeaseKey, u64>,
     /// The keys and roots that the user has refused.
@@ -76,8 +77,12 @@ impl Ledger {
     }
 
     pub(super) fn count_used(&self) -> u64 {
-        let copies = self.copies.values().filter(|it| it.standing != Standing::Removed).map(|it| it.space);
-        copies.chain(self.strays.values().copied()).fold(0, u64::saturating_add)
+        self.strays.values().copied().fold(self.copies.space(), u64::saturating_add)
+    }
+
+    /// Returns whether another copy of so many bytes fits beside all others. Then nothing needs to be ranked.
+    fn has_free_room(&self, added: u64) -> bool {
+        self.copies.len() < MAX_COPIES && self.count_used().saturating_add(added) <= self.size
     }
 
     /// Returns the last day on which a copy is served, unless it is adopted or renewed.
@@ -284,6 +289,11 @@ impl Ledger {
             let goes = |it: &KeptCopy| {
                 (it.id().key, it.is_previews()) == (key, new.is_previews()) && staying.iter().all(|s| s.id() != it.id())
             };
+            let own = self.list_relatives(key, new.is_previews()).filter(|it| goes(it));
+            let own: Vec<_> = own.map(|it| Holding::Version(it.id())).collect();
+            if self.has_free_room(added) {
+                return Some((true, own));
+            }
             let mut held = self.list_holdings(today, Some(key), |it| !goes(it));
             held.retain(|(it, ..)| *it != Holding::Strays(key) || new.is_previews());
             let room = Quota::new(self.size, held);
@@ -291,8 +301,7 @@ impl Ledger {
             if self.copies.len() >= MAX_COPIES && evicted.is_empty() {
                 evicted.push(*room.find_spare(1).first()?);
             }
-            let own = self.list_relatives(key, new.is_previews()).filter(|it| goes(it));
-            evicted.extend(own.map(|it| Holding::Version(it.id())));
+            evicted.extend(own);
             Some((room.has_spare(added), evicted))
         };
         let beside = plan(&predecessors, added);
@@ -302,10 +311,11 @@ impl Ledger {
         }
         let may_replace = new.standing == Standing::Current
             && predecessors.iter().all(|it| it.standing == Standing::Changed && !it.is_adopted);
+        if !may_replace || beside.as_ref().is_some_and(|(is_spare, _)| *is_spare) {
+            return beside.map(|(_, evicted)| evicted);
+        }
         // It pushes out its own predecessors sooner than another's copy that is served.
-        let instead = plan(&[], new.space).filter(|(is_spare, _)| {
-            may_replace && beside.as_ref().is_none_or(|(was_spare, _)| *is_spare && !was_spare)
-        });
+        let instead = plan(&[], new.space).filter(|(is_spare, _)| *is_spare || beside.is_none());
         instead.or(beside).map(|(_, evicted)| evicted)
     }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | takes its user's choices, and reports its state | `choices`, `last_copies`, `report` |
 //! | compares its copies with the catalogue, in rounds | `rounds` |
-//! | decides which it serves, takes and deletes | `ledger`, `duty`, `quota` |
+//! | decides which it serves, takes and deletes | `ledger`, `copy_table`, `duty`, `quota` |
 //! | does that in its folder and its database | `copies` |
 //! | fetches them | `fetch`, `sources` |
 //! | takes those that publishers hand over for a batch | `deposits` |
@@ -15,6 +15,7 @@
 
 mod choices;
 mod copies;
+mod copy_table;
 mod deposits;
 mod duty;
 mod fetch;
@@ -59,6 +60,9 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 const REVOCATIONS_ARRIVE_WITHIN: Duration = Duration::from_secs(6);
 /// Time that a change of the folder may take before publishers take over.
 const FOLDER_CHANGE_WITHIN: Duration = Duration::from_secs(5);
+
+/// A copy up to this space is *small*. It takes its time in round trips and syncs, and hardly loads a line.
+const SMALL_SPACE: u64 = 1 << 20;
 
 /// The keeper of one node. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -1,5 +1,6 @@
 //! Compares the copies with the catalogue after each change, and starts the work that follows.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::DropGuard;
 
 use super::{
-    Keeper, REVOCATIONS_ARRIVE_WITHIN,
+    Keeper, REVOCATIONS_ARRIVE_WITHIN, SMALL_SPACE,
     copies::{Copies, CopyError},
     deposits::BatchRounds,
     fetch::Task,
@@ -36,9 +37,9 @@ const ROUND_EVERY: Duration = Duration::from_secs(3);
 const IDLE_ROUND_EVERY: Duration = Duration::from_secs(3_000);
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// Copies that a keeper works on at once. Some of their publishers may be away or slow.
-const MAX_JOBS: usize = 4;
-/// Most copies that a round queues. The next round queues further ones.
-const MAX_QUEUED: usize = 128;
+const MAX_JOBS: usize = 8;
+/// Most of them that are not small.
+const MAX_LARGE_JOBS: usize = 4;
 /// Pauses after a failed try. A new row or member ends them, because the publisher may be back.
 const RETRY: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(600) };
 
@@ -52,9 +53,33 @@ struct Failure {
     rows: usize,
 }
 
-struct RunningJob {
+/// Work that a round has planned for one copy. The least comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Work {
+    /// Those whose publishers are away must not hold up the others.
+    failures: u32,
+    /// Previews come before what searches show.
+    is_listed: bool,
+    space: u64,
     id: LeaseId,
-    is_check: bool,
+    step: Step,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Take,
+    Complete,
+    Check,
+}
+
+impl Work {
+    fn is_large_fetch(&self) -> bool {
+        self.step != Step::Check && self.space > SMALL_SPACE
+    }
+}
+
+struct RunningJob {
+    work: Work,
     /// Dropping it cancels the work.
     guard: Option<DropGuard>,
 }
@@ -62,10 +87,10 @@ struct RunningJob {
 /// The state of the rounds.
 #[derive(Default)]
 struct Rounds {
-    /// The next work comes last.
-    queue: Vec<(LeaseId, Task)>,
+    /// All work that is due, so that a round's time is shared by all of it. The next work comes last.
+    queue: Vec<Work>,
     /// The same for checks. One runs at a time, so that they leave the disk to others.
-    checks: Vec<LeaseId>,
+    checks: Vec<Work>,
     /// One version of a publication at a time, because they share their files.
     running: BTreeMap<LeaseKey, RunningJob>,
     failures: BTreeMap<LeaseId, Failure>,
@@ -80,14 +105,30 @@ struct Rounds {
 }
 
 impl Rounds {
-    fn pop(&mut self) -> Option<(LeaseId, Task)> {
-        let checks = self.running.values().filter(|job| job.is_check).count();
-        if checks == 0
-            && let Some(id) = self.checks.pop()
-        {
-            return Some((id, Task::Check));
+    fn pop(&mut self) -> Option<Work> {
+        let checks = self.running.values().filter(|job| job.work.step == Step::Check).count();
+        if checks == 0 && !self.checks.is_empty() {
+            return self.checks.pop();
         }
-        if self.running.len().saturating_sub(checks) < MAX_JOBS { self.queue.pop() } else { None }
+        let has_room = self.running.len().saturating_sub(checks) < MAX_JOBS;
+        let large = self.running.values().filter(|job| job.work.is_large_fetch()).count();
+        self.queue.pop_if(|next| has_room && (large < MAX_LARGE_JOBS || !next.is_large_fetch()))
+    }
+
+    /// Plans a step, unless the copy pauses after a failure, or a job works on its publication.
+    fn plan(
+        &self,
+        id: LeaseId,
+        step: Step,
+        (is_listed, space): (bool, u64),
+        leases: &Leases,
+        now: Instant,
+    ) -> Option<Work> {
+        if !self.is_due(id, leases, now) || self.running.contains_key(&id.key) {
+            return None;
+        }
+        let failures = self.failures.get(&id).map_or(0, |failure| failure.count);
+        Some(Work { failures, is_listed, space, id, step })
     }
 
     /// Returns when the next pause ends that still ran at the time `after`.
@@ -112,11 +153,12 @@ impl Keeper {
         let mut jobs = JoinSet::new();
         let (mut next_round, mut earliest) = (clock.now(), clock.now());
         loop {
-            while let Some((id, task)) = rounds.pop() {
-                if let std::collections::btree_map::Entry::Vacant(free) = rounds.running.entry(id.key) {
+            while let Some(work @ Work { id, .. }) = rounds.pop() {
+                if let std::collections::btree_map::Entry::Vacant(free) = rounds.running.entry(id.key)
+                    && let Some(task) = self.find_task(work)
+                {
                     let (keeper, cancel) = (self.clone(), self.state().jobs.child_token());
-                    let (is_check, guard) = (matches!(task, Task::Check), Some(cancel.clone().drop_guard()));
-                    free.insert(RunningJob { id, is_check, guard });
+                    free.insert(RunningJob { work, guard: Some(cancel.clone().drop_guard()) });
                     jobs.spawn(futures::FutureExt::boxed(
                         async move { (id, keeper.run_job(id, task, None, cancel).await) },
                     ));
@@ -141,6 +183,19 @@ impl Keeper {
                 }
             }
             next_round = next_round.min(earliest);
+        }
+    }
+
+    /// Describes the task of a job. `None` if the row that it would take has gone since the round.
+    fn find_task(&self, work: Work) -> Option<Task> {
+        match work.step {
+            Step::Take => {
+                let (today, leases) = (self.node.today(), self.node.catalogue.leases.read());
+                let current = leases.rows(work.id).filter(|row| row.lease.is_current(today));
+                Some(Task::Take(Box::new(current.max_by_key(|row| row.lease.last_day)?.clone())))
+            }
+            Step::Complete => Some(Task::Complete),
+            Step::Check => Some(Task::Check),
         }
     }
 
@@ -238,17 +293,9 @@ impl Keeper {
         let is_needed =
             |id: &LeaseId| wanted.contains_key(id) || ledger.copies.get(id).is_some_and(|it| it.is_shared());
         rounds.failures.retain(|id, _| is_needed(id));
-        rounds.running.values_mut().filter(|job| !is_needed(&job.id)).for_each(|job| job.guard = None);
-        let (mut work, mut checks, mut left_out) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        // Those whose publishers are away must not hold up the others.
-        let queue = |queue: &mut BTreeSet<_>, order: (bool, u64), id: LeaseId| {
-            if rounds.is_due(id, &leases, self.node.clock().now()) && !rounds.running.contains_key(&id.key) {
-                queue.insert((rounds.failures.get(&id).map_or(0, |failure| failure.count), order, id));
-            }
-            if queue.len() > MAX_QUEUED {
-                queue.pop_last();
-            }
-        };
+        rounds.running.values_mut().filter(|job| !is_needed(&job.work.id)).for_each(|job| job.guard = None);
+        let (mut work, mut checks, mut left_out) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let now = self.node.clock().now();
         let room = (!wanted.is_empty()).then(|| ledger.measure_room(today, None));
         for (id, row) in &wanted {
             let space = match rounds.failures.get(id).map(|failure| &failure.error) {
@@ -258,22 +305,22 @@ impl Keeper {
             let may_admit = room.as_ref().is_some_and(|room| ledger.may_admit(room, row, space));
             left_out.extend((!may_admit || space.is_some()).then_some(*id));
             if may_admit {
-                queue(&mut work, (row.is_listed, estimate_space(row.bytes, 0)), *id);
+                work.extend(rounds.plan(*id, Step::Take, (row.is_listed, estimate_space(row.bytes, 0)), &leases, now));
             }
         }
-        for (id, copy) in &ledger.copies {
+        for (id, copy) in ledger.copies.iter() {
             let has_source = || leases.rows(*id).any(|row| row.holder.is_none_or(|holder| holder.keeper != me));
             let is_in_vain =
                 || rounds.failures.get(id).is_some_and(|it| it.error == CopyError::Unavailable) && !has_source();
             if ledger.is_check_due(copy, today) {
-                queue(&mut checks, (true, copy.space), *id);
+                checks.extend(rounds.plan(*id, Step::Check, (true, copy.space), &leases, now));
             } else if !copy.is_whole() && !copy.is_hidden && ledger.is_live(copy, today) && !is_in_vain() {
-                queue(&mut work, (true, copy.space), *id);
+                work.extend(rounds.plan(*id, Step::Complete, (true, copy.space), &leases, now));
             }
         }
-        let to_task = |id| wanted.get(&id).map_or(Task::Complete, |row| Task::Take(Box::new(LeasedRow::clone(row))));
-        rounds.queue = work.into_iter().rev().map(|(.., id)| (id, to_task(id))).collect();
-        rounds.checks = checks.into_iter().rev().map(|(.., id)| id).collect();
+        work.sort_unstable_by_key(|it| Reverse(*it));
+        checks.sort_unstable_by_key(|it| Reverse(*it));
+        (rounds.queue, rounds.checks) = (work, checks);
         let diagnose = |failure: &Failure| match &failure.error {
             CopyError::DiskFull => Some(KeeperTrouble::DiskFull),
             CopyError::Local(reason) => {
@@ -289,8 +336,6 @@ impl Keeper {
 
     fn record_result(&self, rounds: &mut Rounds, id: LeaseId, result: Result<(), CopyError>) {
         rounds.running.remove(&id.key);
-        rounds.checks.retain(|queued| *queued != id);
-        rounds.queue.retain(|(queued, _)| *queued != id);
         let count = rounds.failures.remove(&id).map_or(0, |failure| failure.count);
         let Err(error) = result else { return };
         tracing::debug!(target: "neblo", ?error, "a copy is not whole yet");

@@ -21,7 +21,7 @@ use crate::{
     tasks,
 };
 
-/// Most copies that one round announces. The next round follows at once.
+/// Most copies whose rows are written together, and most stale rows that one round withdraws.
 const AT_ONCE: usize = 256;
 /// A row counts as stale once it has had no offer for this long. An ordinary withdrawal reaches the catalogue sooner.
 const STALE_AFTER: Duration = Duration::from_secs(2);
@@ -53,8 +53,6 @@ pub(super) struct OfferedCopies {
     stale: BTreeMap<PublicationId, Instant>,
     /// Folders whose lists from an earlier run may name withdrawn files.
     unswept: BTreeSet<Root>,
-    /// Whether some copies still wait for their rows.
-    is_behind: bool,
 }
 
 impl OfferedCopies {
@@ -160,28 +158,42 @@ impl Keeper {
 
     /// Gives each copy the rows that the ledger calls for.
     pub(super) async fn announce_copies(&self, folder: &KeptFolder) -> Result<(), NodeProblem> {
-        let (handle, today) = (self.open_handle(), self.node.today());
         self.announce_keeper();
-        let due: Vec<(Arc<KeptCopy>, CopyRow)> = {
-            let (ledger, offered) = (self.copies().ledger(), &mut self.state().offered);
-            let rows =
-                ledger.copies.iter().filter_map(|(id, copy)| Some((*id, (copy, ledger.describe_row(copy, today)?))));
-            let rows: BTreeMap<_, _> = rows.collect();
-            let unlisted: Vec<_> = offered.copies.keys().filter(|id| !rows.contains_key(id)).copied().collect();
-            let has_ended = |id| ledger.copies.get(id).is_some_and(|it| it.is_shared() && !ledger.is_live(it, today));
-            if unlisted.iter().any(has_ended) {
-                tracing::warn!(target: "neblo", "a copy for others is no longer served, because nobody has renewed it");
+        for due in self.review_rows().chunks(AT_ONCE) {
+            self.announce_due(due.to_vec(), folder).await?;
+        }
+        Ok(())
+    }
+
+    /// Withdraws the rows of copies that are no longer served. Returns the copies that need other rows than they have.
+    fn review_rows(&self) -> Vec<(Arc<KeptCopy>, CopyRow)> {
+        let today = self.node.today();
+        let (ledger, offered) = (self.copies().ledger(), &mut self.state().offered);
+        let mut unlisted: Vec<_> =
+            offered.copies.keys().filter(|id| !ledger.copies.contains_key(id)).copied().collect();
+        let mut due = Vec::new();
+        for (id, copy) in ledger.copies.iter() {
+            match (ledger.describe_row(copy, today), offered.copies.get(id)) {
+                (Some(row), before) if before.is_none_or(|it| it.row != row) => due.push((copy.clone(), row)),
+                (None, Some(_)) => unlisted.push(*id),
+                _ => {}
             }
-            unlisted.into_iter().for_each(|id| offered.remove(id));
-            let due = rows.into_iter().filter(|(id, (_, row))| offered.copies.get(id).is_none_or(|it| it.row != *row));
-            due.take(AT_ONCE).map(|(_, (copy, row))| (copy.clone(), row)).collect()
-        };
+        }
+        let has_ended = |id| ledger.copies.get(id).is_some_and(|it| it.is_shared() && !ledger.is_live(it, today));
+        if unlisted.iter().any(has_ended) {
+            tracing::warn!(target: "neblo", "a copy for others is no longer served, because nobody has renewed it");
+        }
+        unlisted.into_iter().for_each(|id| offered.remove(id));
+        due
+    }
+
+    async fn announce_due(&self, due: Vec<(Arc<KeptCopy>, CopyRow)>, folder: &KeptFolder) -> Result<(), NodeProblem> {
+        let handle = self.open_handle();
         let (keeper, read_from) = (self.clone(), folder.clone());
         let describe = move || {
             Ok(due.into_iter().map(|(copy, row)| (keeper.describe_copy(&copy, row, &read_from), copy, row)).collect())
         };
         let described: Vec<(Option<Vec<Announcement>>, _, _)> = self.node.run_at(&folder.0, describe).await?;
-        let is_behind = described.len() == AT_ONCE && described.iter().any(|(rows, ..)| rows.is_some());
         for (rows, copy, row) in described {
             match rows {
                 Some(rows) => {
@@ -194,10 +206,6 @@ impl Keeper {
                 }
             }
         }
-        self.state().offered.is_behind = is_behind;
-        if is_behind {
-            self.shared.wake.notify_one();
-        }
         Ok(())
     }
 
@@ -207,9 +215,6 @@ impl Keeper {
         let (mut rows, mut folders);
         {
             let (leases, offered) = (self.node.catalogue.leases.read(), &mut self.state().offered);
-            if offered.is_behind {
-                return;
-            }
             (rows, folders) = (Vec::new(), std::mem::take(&mut offered.unswept));
             let copies = leases.iter().filter(|row| row.holder.is_some_and(|holder| holder.keeper == me));
             let copies = copies.map(|row| (&row.hit, row.lease.id.to_bytes(), Some(row.root)));

@@ -6,6 +6,8 @@ mod year;
 use std::fs;
 use std::sync::Arc;
 
+use neblo_durable::Durability;
+
 use self::lab::{FIRST_DAY, File, Lab, list_below};
 use super::{
     choices::{adopt_named, read_order},
@@ -142,7 +144,7 @@ fn a_record_in_the_folder_counts_only_with_a_signed_lease() {
         lab.stop();
         let mut record = files.read_records().unwrap().remove(0);
         record.lease.last_day += u32::from(is_forged);
-        files.save_record(&record, true).unwrap();
+        files.save_record(&record, Durability::Durable).unwrap();
         lab.install("second");
         lab.keep(SIZE, Some(&disk)).unwrap();
         lab.run_round(0);

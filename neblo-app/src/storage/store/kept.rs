@@ -1,5 +1,6 @@
 //! The copies that this node keeps for others, and those that its user has refused.
 
+use neblo_durable::Durability;
 use rusqlite::{Row, params};
 use serde::{Deserialize, Serialize};
 
@@ -60,8 +61,9 @@ impl Store {
         Ok(saved.into_iter().flatten().collect())
     }
 
-    pub(crate) fn save_kept_copies(&self, copies: &[KeptCopy]) -> Result<(), StoreError> {
-        self.write(|tx| copies.iter().try_for_each(|copy| insert_copy(tx, copy)))
+    pub(crate) fn save_kept_copies(&self, copies: &[KeptCopy], durability: Durability) -> Result<(), StoreError> {
+        let insert = |db: &rusqlite::Connection| copies.iter().try_for_each(|copy| insert_copy(db, copy));
+        if durability == Durability::Lazy { self.write_lazily(|tx| insert(tx)) } else { self.write(|tx| insert(tx)) }
     }
 
     pub(crate) fn remove_kept_copies(&self, ids: &[LeaseId]) -> Result<(), StoreError> {
@@ -87,5 +89,7 @@ impl Store {
 
 fn insert_copy(db: &rusqlite::Connection, copy: &KeptCopy) -> rusqlite::Result<()> {
     let record = copy.encode().map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))?;
-    db.execute("INSERT OR REPLACE INTO kept_records VALUES (?, ?)", [copy.id().to_bytes(), record]).map(drop)
+    db.prepare_cached("INSERT OR REPLACE INTO kept_records VALUES (?, ?)")?
+        .execute([copy.id().to_bytes(), record])
+        .map(drop)
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use neblo_durable::sync_all_below;
 use neblo_platform::rights::{check_writable, make_folder_private};
@@ -111,17 +112,17 @@ impl Copies {
         let is_exposed = make_folder_private(&folder.0).is_err();
         let disk_size = fs4::total_space(&folder.0).ok().filter(|size| *size > 0);
         let (keys, is_clean) = (folder.list_keys()?, self.place().is_clean);
-        let mut copies = BTreeMap::from_iter(self.ledger().copies.iter().map(|(id, it)| (*id, KeptCopy::clone(it))));
+        let mut copies = BTreeMap::clone(&self.ledger().copies);
         let (mut strays, mut unrestored, mut recorded) = (BTreeMap::new(), Vec::new(), BTreeSet::new());
         for key in &keys {
             // One folder that cannot be read must not hide the others.
             for record in folder.find(key).read_records().unwrap_or_default() {
-                let known = copies.get(&record.id());
+                let known = copies.get(&record.id()).map(Arc::as_ref);
                 recorded.insert(record.id());
                 if record.id().key == *key && known != Some(&record) && record.is_signed() {
                     self.place().unlisted.extend(known.is_none().then_some(record.id()));
                     unrestored.extend(record.revocations.iter().cloned());
-                    copies.insert(record.id(), merge(known, record));
+                    copies.insert(record.id(), Arc::new(merge(known, record)));
                 }
             }
         }
@@ -135,14 +136,14 @@ impl Copies {
         for copy in copies.values_mut().filter(|copy| copy.is_shared()) {
             if copy.state == CopyState::Whole && !seems_whole(folder, copy, is_clean) {
                 tracing::warn!(target: "neblo", "a copy for others is damaged, and is fetched again");
-                copy.state = CopyState::Damaged;
+                Arc::make_mut(copy).state = CopyState::Damaged;
             }
             if copy.state == CopyState::Damaged {
-                copy.check_round = 0;
+                Arc::make_mut(copy).check_round = 0;
             }
         }
         let described: BTreeSet<_> = copies.values().filter(|it| !it.is_previews()).map(|it| it.id().key).collect();
-        let previews: BTreeSet<_> = copies.values().filter(|it| it.is_previews()).map(KeptCopy::root).collect();
+        let previews: BTreeSet<_> = copies.values().filter(|it| it.is_previews()).map(|it| it.root()).collect();
         for key in keys.iter().filter(|key| !described.contains(*key)) {
             strays.extend(folder.find(key).measure_others(&previews).unwrap_or(Some(0)).map(|space| (*key, space)));
         }
@@ -165,7 +166,8 @@ impl Copies {
             ledger.duty.add_days(label.into_iter().flat_map(|label| label.duty_days));
             ledger.check_round = ledger.check_round.saturating_add(u32::from(!is_clean));
             ledger.strays = strays;
-            copies.into_values().filter(|it| ledger.copies.get(&it.id()).is_none_or(|known| **known != *it)).collect()
+            let changed = copies.into_values().filter(|it| ledger.copies.get(&it.id()) != Some(it));
+            changed.map(Arc::unwrap_or_clone).collect()
         };
         self.note(changed);
         if let Err(error) = self.save_state_again(false) {
@@ -215,7 +217,7 @@ fn forget_deleted(
     folder: &KeptFolder,
     keys: &[LeaseKey],
     recorded: &BTreeSet<LeaseId>,
-    copies: &mut BTreeMap<LeaseId, KeptCopy>,
+    copies: &mut BTreeMap<LeaseId, Arc<KeptCopy>>,
 ) {
     let keys: BTreeSet<_> = keys.iter().collect();
     let recorded_keys: BTreeSet<_> = recorded.iter().map(|id| id.key).collect();
@@ -223,7 +225,7 @@ fn forget_deleted(
         // The keeper never deletes all of an adopted publication by itself. It waits for those files.
         let has_made_way = recorded_keys.contains(&id.key) || !keys.contains(&id.key) && !copy.is_adopted;
         if has_made_way && !folder.find(&id.key).exists(&copy.root()) {
-            copy.standing = Standing::Removed;
+            Arc::make_mut(copy).standing = Standing::Removed;
         }
     }
 }

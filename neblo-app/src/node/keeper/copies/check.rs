@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use neblo_durable::sync_all_below;
+use neblo_durable::{Durability, sync_all_below};
 
 use super::{Copies, CopyError, list_needed};
 use crate::{
@@ -117,6 +117,18 @@ impl Copies {
         Ok(findings)
     }
 
+    /// Saves the record of a new copy as [`Self::finish`] would, but lazily. Returns whether it has.
+    ///
+    /// The caller then syncs that outside the changes, so that the system can sync for many copies at once.
+    pub(in crate::node::keeper) fn stage_finish(&self, findings: &Findings) -> Result<bool, CopyError> {
+        let (copy, files) = self.find_files(findings.id)?;
+        let is_staged = copy.state == CopyState::Fetching && findings.faulty.is_empty();
+        if is_staged {
+            files.save_record(&to_whole(&copy), Durability::Lazy)?;
+        }
+        Ok(is_staged)
+    }
+
     /// Reports a copy as kept, once that outlasts a power cut.
     pub(in crate::node::keeper) fn finish(&self, findings: Findings) -> Result<(), CopyError> {
         let Findings { id, faulty, corrupt, .. } = findings;
@@ -125,8 +137,15 @@ impl Copies {
             self.update(id, |copy| copy.corrupt.extend(corrupt));
             return Err(CopyError::Unavailable);
         }
-        self.commit(&folder, KeptCopy { state: CopyState::Whole, corrupt: BTreeSet::new(), ..KeptCopy::clone(&copy) })
+        let whole = to_whole(&copy);
+        folder.find(&id.key).save_record(&whole, Durability::Durable)?;
+        // If a power cut undoes this in the database, the next start finds the copy by its record.
+        self.commit(&folder, whole, Durability::Lazy)
     }
+}
+
+fn to_whole(copy: &KeptCopy) -> KeptCopy {
+    KeptCopy { state: CopyState::Whole, corrupt: BTreeSet::new(), ..copy.clone() }
 }
 
 /// Lists all that a copy needs, with the list of a folder. `None` if that is damaged.

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::{
     formats::metadata::{
         Metadata,
-        kept_copy::{KeptCopy, Owner},
+        kept_copy::{KeptCopy, Owner, Standing},
         lease::{Lease, LeaseId, choose_last_day, derive_key},
         revocation::{RevocationRow, to_prefix},
     },
@@ -278,6 +278,9 @@ impl Lab {
             assert!(matches!(done, Ok(()) | Err(CopyError::Unavailable | CopyError::DiskFull)), "{done:?}");
         }
         copies.settle(self.today);
+        let ledger = copies.ledger();
+        let held = ledger.copies.values().filter(|it| it.standing != Standing::Removed);
+        assert_eq!(ledger.copies.space(), held.map(|it| it.space).sum::<u64>());
     }
 
     fn fill_catalogue(&self) {
@@ -341,7 +344,9 @@ impl Lab {
                 sink.write_slice(0..len, &encode(content, len).unwrap()).and_then(|()| sink.save()).unwrap();
             }
         }
-        copies.finish(copies.prepare_finish(id)?)
+        let findings = copies.prepare_finish(id)?;
+        copies.stage_finish(&findings)?;
+        copies.finish(findings)
     }
 
     /// Asks for the beginning of a file as a requester does. Returns whether it comes. Its bytes must be right.

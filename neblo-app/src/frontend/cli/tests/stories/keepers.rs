@@ -3,6 +3,7 @@
 mod failed_saves;
 mod lasting;
 mod later;
+mod many;
 mod privacy;
 mod publisher;
 
