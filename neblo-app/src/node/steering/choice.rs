@@ -161,6 +161,11 @@ fn is_faster(publisher: u64, keeper: u64) -> bool {
     publisher > keeper.saturating_add(keeper / 2)
 }
 
+/// Whether a download that needs `remaining` bytes is slow enough at this rate to try the publisher. `factor` eases both limits.
+fn is_slow(rate: u64, remaining: u64, factor: u64) -> bool {
+    rate < TRICKLE_RATE / factor || remaining > rate.saturating_mul(TRIAL_FROM_SECONDS * factor)
+}
+
 impl SourceChoice {
     /// Chooses the source of the next stream.
     pub(super) fn choose(&mut self, offers: &Offers) -> Source {
@@ -243,6 +248,16 @@ impl SourceChoice {
         }
     }
 
+    /// Records that no source answers. A growing copy stalls while its publisher is away, so its keeper is not to blame.
+    ///
+    /// All downloads then meet at the publisher, one after the other. So the rates from before say nothing.
+    pub(super) fn record_outage(&mut self, now: Instant) {
+        self.publisher_rate = None;
+        for record in self.keepers.values_mut().filter(|record| record.letdowns < MAX_LETDOWNS) {
+            *record = KeeperRecord { retry_at: record.retry_at.map(|_| now), ..KeeperRecord::default() };
+        }
+    }
+
     fn avoid(&mut self, keeper: PeerId, letdowns: u32, now: Instant) {
         let record = self.keepers.entry(keeper).or_default();
         record.retry_at = Some(now + RETRY.after(record.retries));
@@ -264,16 +279,19 @@ impl SourceChoice {
                 return Step::Stay;
             };
             self.keeper_rate = rate;
-            let is_slow = |factor: u64| rate < TRICKLE_RATE / factor || takes_longer(TRIAL_FROM_SECONDS * factor, rate);
-            return match self.publisher_rate {
-                Some(publisher) if is_faster(publisher, rate) => self.leave(keeper, now),
-                None if is_slow(PATIENCE) => self.leave(keeper, now),
+            let is_too_slow = match self.publisher_rate {
+                Some(publisher) => is_faster(publisher, rate),
+                None if is_slow(rate, remaining, PATIENCE) => true,
                 // The publisher's stream would cross the same relays.
-                None if offers.slowest_relay.is_some_and(|speed| rate >= speed / STREAMS_PER_RELAY) => Step::Stay,
-                None if is_slow(1) && self.current == Source::Listed => self.leave(keeper, now),
-                None if is_slow(1) => Step::Ask(keeper),
-                _ => Step::Stay,
+                None if offers.slowest_relay.is_some_and(|speed| rate >= speed / STREAMS_PER_RELAY) => false,
+                None => is_slow(rate, remaining, 1),
             };
+            if !is_too_slow {
+                return Step::Stay;
+            }
+            // A growing copy is no faster than its share of the publisher's path. Only its keeper can tell whether that is the reason.
+            let may_wait_for_publisher = self.current != Source::Listed && rate >= TRICKLE_RATE / PATIENCE;
+            return if may_wait_for_publisher { Step::Ask(keeper) } else { self.leave(keeper, now) };
         }
         self.publisher_rate = rate.or(self.publisher_rate);
         if !takes_longer(MOVE_FROM_SECONDS, self.publisher_rate.unwrap_or(TRICKLE_RATE)) {
@@ -301,6 +319,14 @@ impl SourceChoice {
         Step::Move
     }
 
+    /// Whether the present copy is so slow that no answer of its keeper holds the download.
+    fn is_out_of_patience(&self, remaining: u64) -> bool {
+        match self.publisher_rate {
+            Some(publisher) => publisher > self.keeper_rate.saturating_mul(PATIENCE),
+            None => is_slow(self.keeper_rate, remaining, PATIENCE),
+        }
+    }
+
     /// Returns how long the download waits for a keeper that lags. All who wait leave it the publisher's path.
     pub(super) fn choose_catch_up_time(&self, remaining: u64) -> Duration {
         let alone = self.publisher_rate.and_then(|rate| remaining.checked_div(rate)).unwrap_or_default();
@@ -312,7 +338,15 @@ impl SourceChoice {
         if self.current == Source::Growing(keeper) {
             // A keeper that passes on all that it gets waits for the publisher's path. A trial would only take bytes from that.
             let is_caught_up = lacking.is_some_and(|lacking| remaining <= lacking.saturating_add(MAX_UNDER_WAY));
-            return if is_caught_up { Step::Stay } else { self.leave(keeper, now) };
+            if is_caught_up && !self.is_out_of_patience(remaining) {
+                return Step::Stay;
+            }
+            let step = self.leave(keeper, now);
+            if is_caught_up {
+                // Its rate was only its share of that path, which grows as other downloads move to it.
+                self.keepers.entry(keeper).or_default().slow_rate = None;
+            }
+            return step;
         }
         // The keeper gets at least this download's share of the publisher's path, beside its own.
         let keeper_rate = self.publisher_rate.unwrap_or_default().saturating_mul(2);

@@ -27,6 +27,8 @@ use crate::{
 
 /// Time for a keeper to answer. It may first have to reach the publisher, and to fetch the list of files.
 const KEEPER_ANSWERS_WITHIN: Duration = Duration::from_secs(4);
+/// Content up to this size arrives in one window. Asking a keeper for a growing copy would take longer than fetching it.
+const MAX_TINY: u64 = 64 * 1024;
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
 /// Steers one download. Cheap to clone.
@@ -156,6 +158,11 @@ impl Steering {
         self.choice().record_end(ending, self.0.node.clock().now());
     }
 
+    /// See [`SourceChoice::record_outage`].
+    pub(super) fn record_outage(&self) {
+        self.choice().record_outage(self.0.node.clock().now());
+    }
+
     /// Lets a stream end once there is a better source, or once it `is_outdated`.
     pub(super) fn watch(
         &self,
@@ -237,8 +244,8 @@ impl Steering {
     fn find_version(&self) {
         let Some(root) = self.0.root.filter(|_| self.0.version.get().is_none()) else { return };
         let leases = self.0.node.catalogue.leases.read();
-        let rows = leases.iter().filter(|row| row.root == root && leases.find_revocation(row.lease.id).is_none());
-        if let Some(row) = rows.min_by_key(|row| rank_row(row.holder)) {
+        let rows = leases.rows_with_root(&root).filter(|row| leases.find_revocation(row.lease.id).is_none());
+        if let Some(row) = rows.min_by_key(|row| (rank_row(row.holder), row.lease.id)) {
             self.0.version.get_or_init(|| row.lease.id);
         }
     }
@@ -259,8 +266,10 @@ impl Steering {
         let rank = |keeper: &PeerId| *blake3::hash(&[&id.key[..], &keeper.to_bytes()].concat()).as_bytes();
         // A keeper follows only those before it, so two never wait for each other.
         let own_rank = self.0.root.is_none().then(|| rank(&node.net.peer_id()));
+        let is_tiny = leases.rows(id).any(|row| row.bytes <= MAX_TINY);
         let may_grow = |(keeper, hit): &&(PeerId, Hit)| {
-            present.contains(keeper)
+            !is_tiny
+                && present.contains(keeper)
                 && own_rank.is_none_or(|own| rank(keeper) < own)
                 && Declined::read(&hit.payload, &hit.key).is_some_and(|declined| !declined.contains(id))
         };

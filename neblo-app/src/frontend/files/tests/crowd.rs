@@ -27,13 +27,16 @@ struct Circle<'a> {
     net: &'a Testnet,
     nodes: Vec<Files>,
     machines: Vec<Machine>,
+    /// Those of all but the founder.
+    codes: Vec<String>,
     dir: tempfile::TempDir,
 }
 
 impl<'a> Circle<'a> {
     /// `limits` has a line of settings for some of the nodes.
     async fn start(net: &'a Testnet, limits: &[(usize, &str)]) -> Self {
-        let mut circle = Self { net, nodes: Vec::new(), machines: Vec::new(), dir: tempfile::tempdir().unwrap() };
+        let mut circle =
+            Self { net, nodes: Vec::new(), machines: Vec::new(), codes: Vec::new(), dir: tempfile::tempdir().unwrap() };
         for number in 0..FRIENDS.end {
             let data = circle.locate(&format!("node-{number}"));
             let mut lines = limits.iter().chain(&[(PUBLISHER, "upload_rate = \"100 kB/s\"")]);
@@ -42,7 +45,7 @@ impl<'a> Circle<'a> {
             fs::write(data.join("neblo.toml"), format!("join_cost = 0\n[limits]\n{limits}\n")).unwrap();
             circle.machines.push(net.add_machine());
             let options = match circle.nodes.first() {
-                Some(founder) => Options::from_code(&data, &founder.invite().await.unwrap()),
+                Some(founder) => Options::from_code(&data, circle.codes.push_mut(founder.invite().await.unwrap())),
                 None => Options::new(&data, "crowd").with_seed_of(&circle.machines[number]).save_circle(),
             };
             let options = options.unwrap().with_listen(["/ip4/127.0.0.1/tcp/0"]).with_weak_anonymity(true);
@@ -110,6 +113,39 @@ fn an_album_a_large_file_and_a_new_version_leave_the_publisher_once() {
             let crossings = circle.fetch(FRIENDS, &circle.publish(&source).await, &source).await;
             assert!(crossings < 1.4, "{name} {files:?} took {crossings} crossings");
         }
+    });
+}
+
+#[test]
+#[ignore = "runs in .ci/long-tests"]
+fn an_album_leaves_the_publisher_once_although_she_restarts() {
+    const LAST: usize = FRIENDS.end - 1;
+    /// Ten albums' worth at 300 kB/s.
+    const LONG_CROSSING: Duration = Duration::from_secs(40);
+    neblo_testing::run_seeds(1..=4, async |net| {
+        let mut circle = Circle::start(&net, &[(LAST, "upload_rate = \"300 kB/s\"")]).await;
+        circle.keep(KEEPER, 100_000_000).await;
+        circle.settle().await;
+        let album = circle.locate("album");
+        for part in 0..10 {
+            circle.write("album", 3 * part..3 * part + 3);
+        }
+        let publisher = circle.nodes.pop().unwrap();
+        let link = publisher.publish(&album).await.unwrap();
+        let restarting = async {
+            net.advance(LONG_CROSSING / 8).await;
+            publisher.leave().await;
+            net.advance(Duration::from_secs(10)).await;
+            let data = circle.locate(&format!("node-{LAST}"));
+            (
+                start_member(&net, &circle.machines[LAST], &data, circle.codes.last().map(String::as_str)).await,
+                net.elapsed(),
+            )
+        };
+        let (_, (_publisher, returned_at)) = futures::join!(circle.fetch(2..LAST, &link, &album), restarting);
+        let crossings = (net.elapsed() - returned_at).div_duration_f64(LONG_CROSSING * 7 / 8);
+        println!("the rest took {crossings:.2} crossings, with her wait after the start");
+        assert!(crossings < 1.6);
     });
 }
 

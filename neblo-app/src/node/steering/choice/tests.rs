@@ -85,14 +85,16 @@ fn a_running_download_moves_to_a_keeper_that_has_caught_up() {
 fn a_slow_keeper_has_the_download_only_while_the_publisher_is_no_faster() {
     let mut download = Download::begin();
     assert_eq!(download.run(MB, 20 * MB), Step::Stay);
-    assert_eq!(download.run(MB, 900 * MB), Step::Move);
+    assert_eq!(download.run(MB, 900 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(0, 900 * MB), Step::Move);
     assert_eq!(download.choose(), Source::Publisher);
     assert_eq!(download.run(2 * MB, 800 * MB), Step::Stay);
     assert_eq!(download.run(MB, 700 * MB), Step::Ask(download.keeper));
     assert_eq!(download.answer(0, 700 * MB), Step::Move);
     download.choose();
     assert_eq!(download.run(MB, 600 * MB), Step::Stay);
-    assert_eq!(download.run(MB / 2, 500 * MB), Step::Move);
+    assert_eq!(download.run(MB / 2, 500 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(0, 500 * MB), Step::Move);
 }
 
 #[test]
@@ -105,7 +107,37 @@ fn a_download_that_has_caught_up_with_its_keeper_leaves_the_publishers_path_alon
     assert_eq!(download.answer(MB, 3 * MB), Step::Move, "the keeper has more than it sends");
     assert_eq!(download.choose(), Source::Publisher);
 
-    assert_eq!(Download::begin().run(rate, 10 * MB), Step::Move, "no claim keeps a download for minutes");
+    let mut download = Download::begin();
+    assert_eq!(download.run(rate, 10 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(10 * MB, 10 * MB), Step::Move, "no claim keeps a download for minutes");
+    assert_eq!(Download::begin().run(TRICKLE_RATE / PATIENCE - 1, MB), Step::Move, "no path is that slow");
+}
+
+#[test]
+fn a_keeper_is_not_slow_because_other_downloads_take_its_share_of_the_publishers_path() {
+    let mut download = Download::begin();
+    download.end(Ending::Unanswered);
+    assert_eq!(download.run(MB, 50 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(50 * MB, 50 * MB), Step::Move);
+    download.choose();
+    assert_eq!(download.run(MB / 3, 45 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(45 * MB, 45 * MB), Step::Stay);
+    assert_eq!(download.run(MB / 5, 40 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(40 * MB, 40 * MB), Step::Move, "no claim holds it at a fifth of the rate");
+    assert_eq!(download.choose(), Source::Publisher);
+    assert_eq!(download.run(MB / 2, 35 * MB), Step::Ask(download.keeper), "the others may have moved meanwhile");
+}
+
+#[test]
+fn an_outage_of_the_publisher_excuses_a_silent_keeper_but_no_liar() {
+    for (ending, is_excused) in [(Ending::Silent, true), (Ending::Faulty, false)] {
+        let mut download = Download::begin();
+        assert_eq!(download.end(ending), Source::Listed);
+        download.choice.record_outage(download.now);
+        assert_eq!(download.choose(), Source::Listed);
+        let step = download.choice.review(&download.offers, 50 * MB, download.now);
+        assert_eq!(step == Step::Ask(download.keeper), is_excused);
+    }
 }
 
 #[test]
@@ -169,7 +201,11 @@ fn a_download_stays_with_its_keeper_while_a_relay_may_be_the_slow_part() {
         assert_ne!(download.run(MB / 25, 4 * MB), Step::Stay, "no relay is that slow");
         let mut download = begin();
         download.offers.slowest_relay = Some(1);
-        assert_eq!(download.run(MB / 12, 40 * MB), Step::Move, "no claim keeps a download for minutes");
+        let step = match download.run(MB / 12, 40 * MB) {
+            Step::Ask(_) => download.answer(40 * MB, 40 * MB),
+            step => step,
+        };
+        assert_eq!(step, Step::Move, "no claim keeps a download for minutes");
     }
 }
 
