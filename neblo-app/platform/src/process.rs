@@ -64,14 +64,15 @@ pub fn is_service() -> bool {
 
 /// Returns a text that changes each time the computer starts. Only Linux and macOS have one.
 pub fn read_boot_id() -> io::Result<String> {
-    if crate::SYSTEM != crate::System::MacOs {
-        return std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    #[cfg(target_os = "macos")]
+    {
+        use sysctl::{Ctl, Sysctl};
+        Ctl::new("kern.bootsessionuuid").and_then(|id| id.value_string()).map_err(io::Error::other)
     }
-    let output = Command::new("/usr/sbin/sysctl").args(["-n", "kern.bootsessionuuid"]).output()?;
-    if !output.status.success() {
-        return Err(io::Error::other(format!("sysctl has ended with {}", output.status)));
+    #[cfg(not(target_os = "macos"))]
+    {
+        std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
     }
-    String::from_utf8(output.stdout).map_err(io::Error::other)
 }
 
 /// Prepares this program for a command whose children outlive this process. It blocks for a moment.

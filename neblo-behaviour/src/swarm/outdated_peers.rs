@@ -1,8 +1,8 @@
 //! Remembers the peers that this node has refused because their release is too old, so that it can say who must upgrade.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
+use hashlink::LruCache;
 use libp2p_identity::PeerId;
 use neblo_protocol::context::Time;
 
@@ -11,26 +11,28 @@ const MAX_PEERS: usize = 64;
 /// How long a refusal counts. A peer that is online is refused again sooner, because both sides keep dialling.
 const REMEMBERED_FOR: Duration = Duration::from_secs(3_600);
 
-/// The refused peers, each with the time of its last refusal. The oldest comes first.
-#[derive(Debug, Default)]
-pub(crate) struct OutdatedPeers(VecDeque<(PeerId, Time)>);
+/// The refused peers, each with the time of its last refusal.
+#[derive(Debug)]
+pub(crate) struct OutdatedPeers(LruCache<PeerId, Time>);
+
+impl Default for OutdatedPeers {
+    fn default() -> Self {
+        Self(LruCache::new(MAX_PEERS))
+    }
+}
 
 impl OutdatedPeers {
     pub(crate) fn record(&mut self, now: Time, peer: PeerId) {
-        self.forget(peer);
-        if self.0.len() >= MAX_PEERS {
-            self.0.pop_front();
-        }
-        self.0.push_back((peer, now));
+        self.0.insert(peer, now);
     }
 
     pub(crate) fn forget(&mut self, peer: PeerId) {
-        self.0.retain(|(other, _)| *other != peer);
+        self.0.remove(&peer);
     }
 
     /// Lists the peers whose refusal still counts, in the order of their ids.
     pub(crate) fn list(&self, now: Time) -> Vec<PeerId> {
-        let recent = self.0.iter().filter(|(_, refused_at)| now.since(*refused_at) < REMEMBERED_FOR);
+        let recent = self.0.iter().filter(|(_, refused_at)| now.since(**refused_at) < REMEMBERED_FOR);
         let mut peers: Vec<_> = recent.map(|(peer, _)| *peer).collect();
         peers.sort_unstable();
         peers

@@ -3,11 +3,11 @@
 //! A lookup can take longer than a dial: glibc waits 5 s for each silent name server. So it runs to its end by itself, and the next dial
 //! takes its answer.
 
-use std::collections::VecDeque;
 use std::net::{IpAddr, ToSocketAddrs};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use hashlink::LruCache;
 use neblo_behaviour::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -23,7 +23,7 @@ const MAX_NAMES: usize = 64;
 
 /// Lookups that may wait for the system at once. Each blocks a thread, and strangers choose the names. Further ones wait their turn.
 static THREADS: Semaphore = Semaphore::const_new(16);
-static NAMES: Mutex<VecDeque<Arc<Name>>> = Mutex::new(VecDeque::new());
+static NAMES: LazyLock<Mutex<LruCache<String, Arc<Name>>>> = LazyLock::new(|| Mutex::new(LruCache::new(MAX_NAMES)));
 
 #[derive(Default)]
 struct Name {
@@ -36,14 +36,15 @@ struct Name {
 impl Name {
     fn find_or_add(text: String) -> Arc<Self> {
         let mut names = NAMES.lock();
-        let known = names.iter().position(|name| name.text == text).and_then(|at| names.remove(at));
-        let name = known.unwrap_or_else(|| Arc::new(Self { text, ..Self::default() }));
-        names.truncate(MAX_NAMES - 1);
-        names.push_front(name.clone());
+        if let Some(name) = names.get(&text) {
+            return name.clone();
+        }
+        let name = Arc::new(Self { text: text.clone(), ..Self::default() });
+        names.insert(text, name.clone());
         name
     }
 
-    /// Starts `resolve` on a thread, unless a lookup runs already. Returns its answer, or the last one if it is slow.
+    /// Starts `resolve` on a thread, unless a lookup runs already. Returns its answer, or the last one if it is slow or fails.
     async fn look_up(
         self: Arc<Self>,
         clock: &Clock,
@@ -57,7 +58,10 @@ impl Name {
                 tokio::task::spawn_blocking(move || {
                     let _held = (thread, running);
                     let answer = resolve(&name.text);
-                    *name.last_answer.lock() = answer;
+                    // The system reports a silent name server like a name that has expired.
+                    if !answer.is_empty() {
+                        *name.last_answer.lock() = answer;
+                    }
                 });
             }
             drop(self.running.lock().await);
@@ -108,9 +112,11 @@ mod tests {
         drop(name.running.lock().await);
         let (answer, next) = start_slow_lookup();
         assert_eq!(next.await, [host]);
-        // The name has expired meanwhile.
+        // That lookup fails, and so does the next.
         drop(answer);
         drop(name.running.lock().await);
-        assert!(name.look_up(&clock, |_| Vec::new()).await.is_empty());
+        assert_eq!(name.clone().look_up(&clock, |_| Vec::new()).await, [host]);
+        let moved = IpAddr::from([203, 0, 113, 8]);
+        assert_eq!(name.look_up(&clock, move |_| vec![moved]).await, [moved]);
     }
 }
