@@ -152,7 +152,7 @@ pub(crate) fn explain_wait(status: &Status) -> Problem {
             "joining takes up to a minute; after that, check that a friend's node is running, and what its status says",
         ),
         Some(nodes) if nodes < needed && knows_more(nodes, status) => (
-            format!("{} other computers are here, but not in one network with this one yet", status.connections),
+            format!("{} computers are here, but not all in one network yet", status.connections + 1),
             "meeting takes up to a minute; after that, compare the network's name in `neblo status`",
         ),
         Some(nodes) if nodes < needed => {

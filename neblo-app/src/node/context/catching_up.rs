@@ -2,17 +2,11 @@
 
 use std::time::Instant;
 
-use neblo_behaviour::State;
 use neblo_behaviour::internal::{CatalogueState, HandleExt, Snapshot};
 
 use super::Context;
 
 impl Context {
-    /// Returns whether the node has just woken, or still loads what it has missed.
-    pub(in crate::node) fn is_catching_up(&self) -> bool {
-        self.watcher.get().state == State::CatchingUp
-    }
-
     /// Returns whether the catalogue looks whole, but may lack what was published in the node's absence.
     fn has_old_catalogue(&self, snapshot: &Snapshot) -> bool {
         let has_no_leader = self.is_in_circle() && snapshot.members.len() < 2;

@@ -63,11 +63,16 @@ impl Context {
             let has_too_few = match state {
                 // A removed member hides among nobody any more.
                 State::Ready { .. } | State::Removed => false,
-                State::TooFewPeople { .. } | State::CircleFull => true,
+                State::TooFewPeople { .. } | State::LeadsAlone | State::CircleFull => true,
                 _ => continue,
             };
             self.has_too_few.send_if_modified(|before| std::mem::replace(before, has_too_few) != has_too_few);
         }
+    }
+
+    /// Returns whether programs are told that the node is ready. The status must not say so earlier.
+    pub(in crate::node) fn is_ready(&self) -> bool {
+        matches!(self.watcher.get().state, State::Ready { .. })
     }
 
     /// Waits until enough people are here to hide this node, or its user has agreed to fewer.

@@ -40,7 +40,7 @@ impl Program {
 
 fn describe_state(state: State) -> Option<StateEvent> {
     let (event, people, computers) = match state {
-        State::Joining => ("joining", None, None),
+        State::Joining | State::LeadsAlone => ("joining", None, None),
         State::TooFewPeople { people, computers, .. } => ("too_few_people", Some(people), Some(computers)),
         State::CatchingUp => ("catching_up", None, None),
         State::Ready { people, .. } => ("ready", Some(people), None),

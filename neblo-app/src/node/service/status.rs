@@ -54,7 +54,7 @@ impl Service {
         let (keepers, me) = (self.node.keepers.borrow().clone(), net.peer_id());
         let (facts, budget) = (net.host().reachability(), net.host().memory_budget());
         let details = self.node.handle().details().await.unwrap_or_default();
-        let is_catching_up = self.node.is_catching_up();
+        let is_ready = self.node.is_ready();
         let relay_limit = self.node.handle().relay_rate().map(|rate| {
             let reason = if self.node.config().limits.relayed_rate.bytes().is_some() {
                 RelayLimitReason::Setting
@@ -96,7 +96,7 @@ impl Service {
                 && !is_removed
                 && subgroup.is_some()
                 && status.ready
-                && !is_catching_up
+                && is_ready
                 && count_nodes(&status) >= self.node.needed_nodes(false),
             computers: ring.as_ref().and_then(|_| self.node.count_computers(&status)),
             allows_weak: self.node.allows_weak(),

@@ -106,7 +106,8 @@ pub(super) trait Anonymity<P: Peer>: Sync {
             }
             Command::Withdraw { token, publication } => node.withdraw(step, token, publication),
             Command::Pause { publication } => {
-                let members = node.paths.anonymity_set();
+                // The binding has found too few, also if the paths do not know that yet.
+                let members = node.paths.anonymity_set().clamp(1, AnonymitySet::LEAST - 1);
                 part!(node, step, over_paths | ctx | node.client.pause(ctx, publication, members));
             }
             Command::Resume { publication } => {

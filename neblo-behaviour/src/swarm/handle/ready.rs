@@ -157,6 +157,12 @@ pub(super) fn count_too_few(status: &Status, details: &Details, before: Option<u
     }
 }
 
+/// Counts the people who are online with this node's user. In an open network, a leader also counts the subgroup that will hide it.
+pub(super) fn count_people(status: &Status, details: &Details) -> usize {
+    let in_other_subgroup = if status.carriers > 0 { status.carriers + AnonymitySet::NON_CARRIERS } else { 0 };
+    details.people.unwrap_or(status.members.max(in_other_subgroup)).max(status.anonymity_set).max(1)
+}
+
 fn find_missing_for(status: &Status, details: &Details, allow_weak: bool) -> Option<Failure> {
     if details.exclusion.is_some() {
         return details.exclusion.clone();
@@ -170,16 +176,17 @@ fn find_missing_for(status: &Status, details: &Details, allow_weak: bool) -> Opt
         None => {}
     }
     // A leader joins another subgroup as a guest when it first needs a path. `carriers` counts the members there.
-    let is_hidden = status.anonymity_set >= AnonymitySet::LEAST
-        || status.carriers >= AnonymitySet::LEAST - AnonymitySet::NON_CARRIERS;
+    let is_hidden = count_people(status, details) >= AnonymitySet::LEAST
+        && (status.anonymity_set >= AnonymitySet::LEAST
+            || status.carriers >= AnonymitySet::LEAST - AnonymitySet::NON_CARRIERS);
     if status.ready && is_hidden {
         return None;
     }
-    let members = status.members.max(status.anonymity_set);
-    let people = details.people.unwrap_or(members);
+    let members = status.members.max(status.anonymity_set).max(1);
+    let people = details.people.unwrap_or(members).max(1);
     match allow_weak {
-        true if status.paths_ready.contains(&Purpose::Publishing) || status.is_leader && members > 1 => None,
         true if members < LEAST_WEAK => Some(Failure::TooFew { members }),
+        true if status.paths_ready.contains(&Purpose::Publishing) || status.is_leader => None,
         false if people < AnonymitySet::LEAST => Some(Failure::TooWeak { members: people }),
         false if status.is_leader && !is_hidden => Some(Failure::LeadsAlone),
         _ => Some(Failure::NoPath),

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use neblo_protocol::client::AnonymitySet;
 use neblo_protocol::interface::{Details, Failure, Obstacle, Status};
 
-use super::ready::find_missing;
+use super::ready::{count_people, find_missing};
 
 /// How a node is doing. [`Handle::states`](super::Handle::states) yields it. As text, it says what is missing, and what helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,12 +23,16 @@ pub enum State {
         /// An open network cannot tell people apart, so it counts nodes.
         is_circle: bool,
     },
+    /// It leads one of several subgroups, and must hide in another one. All of those are too small. It goes on trying.
+    LeadsAlone,
     /// It loads what it has missed, for example in its sleep. Its posts and its catalogue may be old.
     CatchingUp,
     /// It can listen, dial and post.
     #[non_exhaustive]
     Ready {
-        /// People who are online, with this node's user. In an open network, each computer of its subgroup counts.
+        /// People who are online, with this node's user. In an open network, each computer of the subgroup that hides it counts.
+        ///
+        /// They are fewer than four only with weak anonymity.
         people: usize,
     },
     /// As many computers are online as the circle has room for. The node goes on trying.
@@ -54,7 +59,7 @@ pub enum State {
 
 impl State {
     pub(super) fn derive(status: &Status, details: &Details, allow_weak: bool, has_just_woken: bool) -> Self {
-        let people = details.people.unwrap_or(status.members.max(status.anonymity_set)).max(1);
+        let people = count_people(status, details);
         match find_missing(status, details, allow_weak) {
             Some(Failure::Removed) => Self::Removed,
             Some(Failure::CodeRefused) => Self::CodeRefused,
@@ -62,8 +67,12 @@ impl State {
             Some(Failure::Invalid(reason)) => Self::Misconfigured { reason },
             _ if has_just_woken => Self::CatchingUp,
             Some(Failure::TooFewRelays { relays, obstacle, .. }) => Self::TooFewRelays { relays, obstacle },
-            Some(Failure::TooWeak { .. } | Failure::TooFew { .. } | Failure::LeadsAlone) if status.members > 0 => {
-                let computers = details.computers.unwrap_or(status.members).max(1);
+            Some(Failure::LeadsAlone) if status.leaders > 1 => Self::LeadsAlone,
+            // While subgroups merge, the counts may be enough before the paths are.
+            Some(Failure::TooWeak { .. } | Failure::TooFew { .. })
+                if status.members > 0 && people < AnonymitySet::LEAST =>
+            {
+                let computers = details.computers.unwrap_or(status.members).max(people);
                 Self::TooFewPeople { people, computers, is_circle: details.people.is_some() }
             }
             Some(_) => Self::Joining,
@@ -88,7 +97,11 @@ impl fmt::Display for State {
             ),
             Self::TooFewPeople { people, .. } => write!(f, "too few people: {people} are online, and hiding takes 4"),
             Self::CatchingUp => f.write_str("catching up"),
+            Self::Ready { people } if people < AnonymitySet::LEAST => {
+                write!(f, "ready, but not hidden: those who are online count as {people} of the 4 people needed")
+            }
             Self::Ready { people } => write!(f, "ready, with {people} online"),
+            Self::LeadsAlone => Failure::LeadsAlone.fmt(f),
             Self::CircleFull => Failure::CircleFull.fmt(f),
             Self::CodeRefused => Failure::CodeRefused.fmt(f),
             Self::Removed => Failure::Removed.fmt(f),
@@ -96,6 +109,61 @@ impl fmt::Display for State {
                 write!(f, "too few relays to hide among ({relays} can be used): {obstacle}")
             }
             Self::Misconfigured { reason } => write!(f, "misconfigured: {reason}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use neblo_protocol::address::OverlayAddr;
+    use neblo_protocol::interface::Purpose;
+
+    use super::*;
+
+    /// The counts disagree in all these ways while subgroups merge.
+    fn list_statuses() -> Vec<Status> {
+        let mut all = Vec::new();
+        for counts in 0..6 * 6 * 4 {
+            for flags in 0..16 {
+                all.push(Status {
+                    address: Some(OverlayAddr(1)),
+                    members: counts % 6,
+                    anonymity_set: counts / 6 % 6,
+                    carriers: counts / 36,
+                    ready: flags & 1 != 0,
+                    is_leader: flags & 2 != 0,
+                    leaders: if flags & 4 != 0 { 2 } else { 1 },
+                    paths_ready: if flags & 8 != 0 { vec![Purpose::Publishing] } else { Vec::new() },
+                    ..Status::default()
+                });
+            }
+        }
+        all
+    }
+
+    fn expect_consistent(status: &Status, details: &Details, allow_weak: bool) {
+        let state = State::derive(status, details, allow_weak, false);
+        let is_consistent = match state {
+            State::TooFewPeople { people, computers, .. } => (1..4).contains(&people) && computers >= people,
+            State::Ready { people } => people >= 4 || allow_weak && state.to_string().contains("not hidden"),
+            State::LeadsAlone => status.is_leader && status.leaders > 1,
+            _ => state == State::Joining,
+        };
+        assert!(is_consistent, "{state}, for {status:?} and {:?} people", details.people);
+        if let Some(Failure::TooWeak { members }) = find_missing(status, details, allow_weak) {
+            assert!((1..4).contains(&members));
+        }
+    }
+
+    #[test]
+    fn no_state_contradicts_its_numbers() {
+        for status in list_statuses() {
+            for people in [None, Some(0), Some(1), Some(3), Some(4)] {
+                let mut details = Details::default();
+                details.people = people;
+                expect_consistent(&status, &details, false);
+                expect_consistent(&status, &details, true);
+            }
         }
     }
 }
