@@ -9,16 +9,19 @@ use super::shared::Shared;
 /// values.
 ///
 /// It is a macro so that it uses the program's own `prometheus-client`, which must be among the program's dependencies. No counter names a
-/// peer. For two networks in one swarm, pass each a sub-registry with a label of its own.
+/// peer. For two networks in one swarm, pass each a sub-registry with a prefix of its own, because a scrape may have each name only once.
 ///
 /// ```
 /// # use neblo_behaviour::{Behaviour, Config};
 /// # let neblo = Behaviour::new(&libp2p::identity::Keypair::generate_ed25519(), Config::default().with_join_cost(0));
 /// let mut registry = prometheus_client::registry::Registry::default();
 /// neblo_behaviour::register_metrics!(&neblo, &mut registry);
+/// # let music = Behaviour::new(&libp2p::identity::Keypair::generate_ed25519(), Config::default().with_join_cost(0));
+/// neblo_behaviour::register_metrics!(&music, registry.sub_registry_with_prefix("music"));
 /// let mut text = String::new();
 /// prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
 /// assert!(text.contains("neblo_swarm_dials_total 0"));
+/// assert!(text.contains("music_neblo_swarm_dials_total 0"));
 /// ```
 #[macro_export]
 macro_rules! register_metrics {

@@ -33,6 +33,8 @@ pub struct Facts {
     pub(crate) advertised: Vec<Multiaddr>,
     /// Addresses of listeners that the swarm has stopped advertising.
     pub(crate) withdrawn: Vec<Multiaddr>,
+    /// Public addresses of listeners at which a connection has come in.
+    pub(crate) reached: Vec<Multiaddr>,
     /// Private hosts of other nodes that the program itself has named.
     pub(crate) given: Vec<IpAddr>,
     /// Private hosts of peers that have connected, at home or in a mesh VPN.

@@ -48,6 +48,13 @@ impl fmt::Display for Veto {
 
 impl std::error::Error for Veto {}
 
+impl Veto {
+    /// Returns whether it can go away by itself, with a change of the network.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::NoIpv4 | Self::NoIpv6 | Self::InterfaceDown)
+    }
+}
+
 /// The way in which the protocol has learned an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {

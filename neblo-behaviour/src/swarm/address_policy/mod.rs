@@ -9,6 +9,7 @@
 //! | Which public addresses have been confirmed? | `evidence` |
 //! | Which of them do others know already, so that the node may tell and map them? | `disclosure` |
 //! | Which own addresses are there, and who hears of them? | `own`, `reason` |
+//! | Can others dial a node in a swarm of others? | `dialability` |
 //! | Which addresses does a hole punch name? | `punching` |
 //! | Which relays does the node need, and at which address? | `relays` |
 //! | May the node use a peer's address? | `guards` |
@@ -16,6 +17,7 @@
 //! | What keeps others out? | `obstacle` |
 //! | When does the node look again? | `schedule` |
 
+mod dialability;
 mod disclosure;
 mod evidence;
 mod facts;
@@ -32,6 +34,7 @@ mod selection;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use dialability::is_private;
 pub use disclosure::Disclosure;
 pub use evidence::Evidence;
 pub use facts::Facts;

@@ -262,7 +262,7 @@ impl Facts {
 }
 
 /// Removes a trailing `/p2p`.
-fn without_peer(address: &Multiaddr) -> Multiaddr {
+pub(super) fn without_peer(address: &Multiaddr) -> Multiaddr {
     let mut address = address.clone();
     if matches!(address.iter().last(), Some(Protocol::P2p(_))) {
         address.pop();

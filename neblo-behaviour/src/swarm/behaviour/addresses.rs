@@ -36,7 +36,7 @@ fn remember<T: Clone + PartialEq>(list: &mut Vec<T>, entry: &T) {
 
 impl OwnAddresses {
     pub(super) fn on_swarm_event(&mut self, event: &FromSwarm<'_>) {
-        let Facts { advertised, withdrawn, listening, .. } = &mut self.facts;
+        let Facts { advertised, withdrawn, listening, reached, .. } = &mut self.facts;
         match event {
             FromSwarm::ExternalAddrConfirmed(event) => {
                 remember(advertised, event.addr);
@@ -51,6 +51,7 @@ impl OwnAddresses {
             FromSwarm::NewListenAddr(event) => remember(listening, event.addr),
             FromSwarm::ExpiredListenAddr(event) => {
                 listening.retain(|address| address != event.addr);
+                reached.retain(|address| address != event.addr);
                 withdrawn.retain(|address| address != event.addr);
             }
             _ => return,
@@ -84,6 +85,15 @@ impl OwnAddresses {
             remember(&mut self.facts.neighbours, &host);
             self.dirty = true;
         }
+    }
+
+    /// Records a connection that has come in.
+    pub(super) fn record_caller(&mut self, own: &Multiaddr, from: &Multiaddr, was_dialled: bool) {
+        self.facts.record_caller(own, from, was_dialled);
+    }
+
+    pub(super) fn facts(&self) -> &Facts {
+        &self.facts
     }
 
     /// Lists the addresses that the policy would tell members.

@@ -55,6 +55,9 @@ impl Behaviour {
         {
             self.addresses.remember_given(known);
         }
+        if let Command::Subscribe { token, known } = &command {
+            self.begin_joining(*token, known);
+        }
         if is_join(&command) {
             self.set_left(false);
             self.start_choosing_mode();
@@ -195,6 +198,9 @@ impl Behaviour {
             {
                 count(&self.shared.counters.application_dropped);
             }
+            return;
+        }
+        if matches!(answer, Answer::Failed(Failure::NoBootstrap)) && self.continue_joining(token) {
             return;
         }
         let has_left = matches!(answer, Answer::Ok | Answer::Failed(Failure::DataLeftBehind(_)));

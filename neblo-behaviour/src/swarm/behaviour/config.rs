@@ -10,11 +10,11 @@ use crate::swarm::clock::Clock;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SwarmConfig {
-    /// Bytes a second that this node relays for others, over all streams and both directions. Default: no limit.
-    pub relay_rate: Option<u64>,
+    pub(crate) relay_rate: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) budget: Option<MemoryBudget>,
     pub(crate) closes_connections: bool,
+    pub(crate) closes_surplus: bool,
     pub(crate) max_peers: Option<usize>,
     pub(crate) uses_limited_circuits: bool,
     pub(crate) is_host: bool,
@@ -22,7 +22,9 @@ pub struct SwarmConfig {
 }
 
 impl SwarmConfig {
-    /// Returns settings with a limit on the bytes a second that this node relays for others. The least is 1 KiB/s.
+    /// Returns settings with a limit on the bytes a second that this node relays for others, over all streams and both directions.
+    ///
+    /// The least is 1 KiB/s. Default: no limit.
     pub fn with_relay_rate(mut self, bytes_per_second: Option<u64>) -> Self {
         self.relay_rate = bytes_per_second;
         self
@@ -45,6 +47,16 @@ impl SwarmConfig {
     /// Set it only if the swarm's other behaviours do not mind. Dead connections then free their places at once.
     pub fn with_closing_connections(mut self, closes: bool) -> Self {
         self.closes_connections = closes;
+        self
+    }
+
+    /// Returns settings in which NEBLO closes the connections that it has dialled and has no room or use for, **even if another behaviour
+    /// uses them.** Default: no, it leaves them to the swarm's idle time-out.
+    ///
+    /// gossipsub keeps every connection open. So set it beside gossipsub under a tight limit, if your other protocols repeat what they lose.
+    /// A connection stays if a behaviour at either end has tried to dial the same peer.
+    pub fn with_closing_surplus(mut self, closes: bool) -> Self {
+        self.closes_surplus = closes;
         self
     }
 

@@ -187,6 +187,7 @@ impl Behaviour {
             if self.addresses.circuit_relays().contains(&peer) {
                 self.watch_circuit_relays();
             }
+            self.record_answer_to_joining(peer);
             // This may be the first public node, and its next frame may let this node join.
             self.review_mode();
             self.guest.review_soon();

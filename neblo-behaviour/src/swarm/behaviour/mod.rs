@@ -28,6 +28,7 @@ mod dialling;
 mod duplicate_ids;
 mod frames;
 mod guest;
+mod joining;
 mod link;
 mod link_lifetime;
 mod local_health;
@@ -141,6 +142,7 @@ pub struct Behaviour {
     guest: Guest,
     /// The last command to leave, until its answer.
     leave_token: Option<Token>,
+    joining: Option<joining::Joining>,
     time: NetworkTime,
     /// How long an idle connection stays open after its last frame if the node does not hold it.
     pub(super) idle_timeouts: IdleTimeouts,
@@ -268,6 +270,7 @@ impl Behaviour {
             closes_connections: swarm.closes_connections,
             guest,
             leave_token: None,
+            joining: None,
             time: NetworkTime::default(),
             idle_timeouts,
             answer_within: ANSWER_TIMEOUT,

@@ -443,6 +443,8 @@ impl ConnectionHandler for Handler {
     }
 
     fn connection_keep_alive(&self) -> bool {
+        // libp2p asks this after each poll, but only while no stream is open or being opened.
+        self.mailbox.set_idle(true);
         let is_kept = match self.mailbox.keep_alive() {
             KeepAlive::Never => false,
             KeepAlive::WhileUsed => self.idle_timeout.is_running(),
@@ -456,6 +458,7 @@ impl ConnectionHandler for Handler {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, Opening, ToBehaviour>> {
+        self.mailbox.set_idle(false);
         loop {
             if let Some(event) = self.events.pop_front() {
                 return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(event));

@@ -52,6 +52,8 @@ pub struct Mailbox {
     jobs: Mutex<Jobs>,
     pub(super) waker: AtomicWaker,
     keep_alive: Mutex<KeepAlive>,
+    /// No behaviour has a stream on the connection, beside NEBLO's lanes.
+    is_idle: AtomicBool,
     /// The behaviour is handling a batch of frames.
     has_batch: AtomicBool,
     /// The handler waits until it can send the next batch.
@@ -102,6 +104,15 @@ impl Mailbox {
     pub(crate) fn has_streams(&self) -> bool {
         // The mailbox and the handler hold one reference each. Every further one belongs to a stream.
         Arc::strong_count(&self.activity) > 2
+    }
+
+    /// Whether the swarm has found no stream of any behaviour on the connection, when it last polled that.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.is_idle.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_idle(&self, is_idle: bool) {
+        self.is_idle.store(is_idle, Ordering::Relaxed);
     }
 
     /// When a stream last showed that the connection is alive.

@@ -102,7 +102,7 @@ use super::crowd::{PauseRule, Trust};
 use super::shared::Shared;
 
 /// Time limit for joining a network. Tuned by hand: a small ring admits one node at a time, and waits 40 s for one that is silent.
-const JOINED_WITHIN: Duration = Duration::from_secs(600);
+pub(crate) const JOINED_WITHIN: Duration = Duration::from_secs(600);
 /// Pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 

@@ -125,7 +125,7 @@ fn joining_ends_although_a_known_peer_answers() {
         (known.behaviour_mut().recorded_inputs, joiner.behaviour_mut().recorded_inputs) = (None, None);
         let mut handle = joiner.behaviour().handle();
         handle.joined_within = Duration::from_secs(1);
-        // This peer is online, but on no ring. Without the time limit, the joiner would ask it for some 20 s.
+        // This peer is online, but on no ring. Without the time limit, the joiner would ask it for ten minutes.
         assert_eq!(
             while_running(&mut [known, joiner], handle.subscribe(vec![address])).await,
             Err(Failure::NoBootstrap)

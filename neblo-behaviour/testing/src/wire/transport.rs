@@ -37,9 +37,13 @@ pub(super) fn to_address(port: u16) -> Multiaddr {
     Multiaddr::from(Ipv4Addr::LOCALHOST).with(Protocol::Tcp(port))
 }
 
+/// Each name that ends with `.test` stands for the kit's network.
 fn to_port(address: &Multiaddr) -> Option<u16> {
     match address.iter().collect::<Vec<_>>()[..] {
         [Protocol::Ip4(Ipv4Addr::LOCALHOST), Protocol::Tcp(port), ref rest @ ..] => {
+            matches!(rest, [] | [Protocol::P2p(_)]).then_some(port)
+        }
+        [Protocol::Dns4(ref name), Protocol::Tcp(port), ref rest @ ..] if name.ends_with(".test") => {
             matches!(rest, [] | [Protocol::P2p(_)]).then_some(port)
         }
         _ => None,

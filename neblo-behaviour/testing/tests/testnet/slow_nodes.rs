@@ -1,6 +1,7 @@
 //! A node that is slow itself does not blame its peers.
 
 use libp2p::swarm::SwarmEvent;
+use neblo_behaviour::Event;
 
 use super::links::start_pair;
 use super::*;
@@ -90,5 +91,37 @@ fn a_node_that_is_always_slow_still_notices_a_death() {
             nodes[0].stall(2 * SECOND);
             net.advance(2 * SECOND).await;
         }
+    });
+}
+
+/// The known peer says Hello, but is on no ring.
+#[test]
+fn subscribe_goes_on_for_ten_minutes_while_a_known_peer_answers() {
+    run(async |net| {
+        let (known, joiner) = (net.start_unjoined_node().await, net.start_unjoined_node().await);
+        joiner.with_swarm(|swarm| swarm.behaviour_mut().subscribe(vec![known.address()])).unwrap();
+        let began = net.elapsed();
+        while !matches!(
+            joiner.next_event().await,
+            Some(SwarmEvent::Behaviour(Event::SubscribeFailed(Failure::NoBootstrap)))
+        ) {}
+        assert!((10 * MINUTE..11 * MINUTE).contains(&(net.elapsed() - began)));
+    });
+}
+
+#[test]
+fn subscribe_outlasts_a_known_peer_that_is_too_busy_for_any_attempt() {
+    run(async |net| {
+        let nodes = net.start_nodes(2).await;
+        let joiner = net.start_unjoined_node().await;
+        net.set_delay(Duration::from_millis(250));
+        // The first round trips connect the two and carry their Hellos. Then the busy time begins.
+        let starve = async {
+            net.wait_until(async || joiner.with_swarm(|swarm| swarm.behaviour().list_peers().count()) > 0).await;
+            nodes.iter().for_each(|node| node.stall(2 * MINUTE));
+        };
+        let (joined, ()) = futures::join!(joiner.handle().subscribe(vec![nodes[0].address()]), starve);
+        joined.unwrap();
+        assert!(net.elapsed() > 2 * MINUTE);
     });
 }

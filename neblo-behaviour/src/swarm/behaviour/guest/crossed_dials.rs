@@ -1,6 +1,6 @@
 //! Gives up one of the two connections that peers have after they have dialled each other at once.
 //!
-//! gossipsub would keep both alive, and under a limit the second takes a place from the application. Both ends move their frames off the
+//! Under a limit, the second takes a place from the application. Both ends move their frames off the
 //! *redundant* one, which the higher peer id has dialled. Then they release it like a circuit that a direct connection has replaced.
 
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! | leaves room under a limit on connections | `room` |
 //! | keeps one connection after crossed dials, under a limit | `crossed_dials` |
 //! | spares relays that have limits | `circuits` |
-//! | closes what it has dialled and no longer wants | `own_connections` |
+//! | closes circuits that it has dialled, and that nobody uses | `own_connections` |
 //! | owns no range while nobody can dial it | `mode` |
 //! | keeps away from banned peers | `bans` |
 //! | refuses to run where it cannot work | `setup` |
@@ -47,7 +47,9 @@ use super::{Behaviour, SwarmConfig};
 /// The state of this node's manners.
 pub(super) struct Guest {
     /// Whether the swarm is that of `neblo-host`.
-    is_host: bool,
+    pub(super) is_host: bool,
+    /// Whether the program lets NEBLO close its surplus connections although other behaviours may use them.
+    closes_surplus: bool,
     back_offs: BackOffs,
     room: Room,
     pub(super) circuits: Circuits,
@@ -69,6 +71,7 @@ impl Guest {
     pub(super) fn new(keypair: &Keypair, config: &Config, swarm: &SwarmConfig) -> Self {
         Self {
             is_host: swarm.is_host,
+            closes_surplus: swarm.closes_surplus,
             back_offs: BackOffs::default(),
             room: Room::new(swarm.max_peers),
             circuits: Circuits::new(!swarm.is_host && !swarm.uses_limited_circuits),
@@ -127,6 +130,7 @@ impl Behaviour {
     pub(super) fn observe_swarm(&mut self, event: &FromSwarm<'_>) {
         self.guest.mode.on_swarm_event(event);
         match event {
+            FromSwarm::ConnectionEstablished(opened) => self.record_direction(opened.peer_id, opened.endpoint),
             FromSwarm::DialFailure(failure) => {
                 let is_own = self.guest.own_dials.contains_key(&failure.connection_id);
                 match (failure.peer_id, failure.error) {

@@ -1,6 +1,7 @@
-//! Closes connections that NEBLO has dialled, and that it has no room or use for. It closes no other.
+//! Closes circuits that NEBLO has dialled, and that nobody uses. It closes no other connection, unless the program allows that.
 //!
-//! To stop keeping them alive is not enough. gossipsub keeps each connection to a peer that speaks it, and DCUtR each circuit.
+//! Only the swarm knows whether another behaviour keeps a connection alive, so a direct one ends by the swarm's idle time-out. That is not
+//! enough for a circuit, because DCUtR keeps each alive. NEBLO closes one once no behaviour has a stream on it.
 //!
 //! A connection is NEBLO's own until the application at either end wants one to the same peer, and finds this one.
 
@@ -22,7 +23,10 @@ const CLOSE_OLD_AFTER: Duration = Duration::from_secs(12);
 const NEW_FOR: Duration = Duration::from_secs(3);
 
 /// Returns when to close a connection, if at all.
-fn find_close(state: &PeerState, connection: &Connection) -> Option<Time> {
+fn find_close(state: &PeerState, connection: &Connection, closes_surplus: bool) -> Option<Time> {
+    if !connection.is_circuit && !closes_surplus {
+        return None;
+    }
     let after_release = connection.released_at.map(|released_at| released_at + CLOSE_AFTER);
     let is_new = state.parted_at.since(connection.opened_at) < NEW_FOR;
     let after_parting = state.parted_at + if is_new { CLOSE_AFTER } else { CLOSE_OLD_AFTER };
@@ -63,16 +67,21 @@ impl Behaviour {
     }
 
     pub(super) fn close_own_connections(&mut self, now: Time) {
+        let closes_surplus = self.guest.closes_surplus;
         for peer in std::mem::take(&mut self.guest.closing_peers) {
             let Some(state) = self.peers.get(&peer) else { continue };
-            let closes =
-                state.connections.iter().filter_map(|(id, connection)| Some((*id, find_close(state, connection)?)));
+            let closes = state
+                .connections
+                .iter()
+                .filter_map(|(id, connection)| Some((*id, find_close(state, connection, closes_surplus)?)));
             let closes: Vec<_> = closes.collect();
             let is_needed = state.has_streams() || state.is_parting() && self.node.must_reach(peer);
             for (id, at) in closes {
                 let connection = self.peers.get(&peer).and_then(|state| state.connections.get(&id));
                 let is_released = connection.is_some_and(|connection| connection.released_at.is_some());
-                if at <= now && (is_released || !is_needed) {
+                let mailbox = connection.and_then(|connection| connection.mailbox.as_ref());
+                let is_free = closes_surplus || mailbox.is_some_and(|mailbox| mailbox.is_idle());
+                if at <= now && is_free && (is_released || !is_needed) {
                     self.close_connection(peer, id);
                 } else {
                     self.guest.closing_peers.insert(peer);

@@ -42,6 +42,7 @@ pub(super) struct Options {
     /// Nobody can dial it directly.
     pub(super) is_home: bool,
     pub(super) max_connections: Option<u32>,
+    pub(super) max_incoming: Option<u32>,
     pub(super) relay: Option<relay::Config>,
 }
 
@@ -125,7 +126,9 @@ fn create_gossipsub(machine: &Machine) -> gossipsub::Behaviour {
 
 fn create_swarm(machine: &Machine, options: Options) -> Swarm<Behaviours> {
     let (is_home, is_relay) = (options.is_home, options.relay.is_some());
-    let limits = ConnectionLimits::default().with_max_established(options.max_connections);
+    let limits = ConnectionLimits::default()
+        .with_max_established(options.max_connections)
+        .with_max_established_incoming(options.max_incoming);
     let compose = |key: &libp2p::identity::Keypair, relay_client| Behaviours {
         limits: connection_limits::Behaviour::new(limits),
         keep_alive: KeepAlive::default(),

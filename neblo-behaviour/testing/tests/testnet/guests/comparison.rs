@@ -26,14 +26,14 @@ async fn start_all(net: &Testnet, lacks_neblo: bool) -> Vec<Application> {
     let relay = relay::Config { max_circuit_duration: 30 * MINUTE, ..relay::Config::default() };
     let mut all =
         vec![Application::start(net, Options { lacks_neblo, gossips: true, relay: Some(relay), ..Options::default() })];
-    net.configure_binding(|binding| binding.with_max_peers(Some(MAX_PEERS)));
+    net.configure_binding(|binding| binding.with_max_peers(Some(MAX_PEERS)).with_closing_surplus(true));
     for number in 1..PUBLIC + HOMES {
         let options = Options {
             lacks_neblo,
             gossips: true,
             is_home: number >= PUBLIC,
             max_connections: Some(MAX_CONNECTIONS),
-            relay: None,
+            ..Options::default()
         };
         all.push(Application::start(net, options));
     }

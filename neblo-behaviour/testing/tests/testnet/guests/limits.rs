@@ -52,7 +52,7 @@ fn more_nodes_and_nodes_that_gossip_work_within_a_limit() {
 #[ignore = "runs in .ci/long-tests"]
 fn peers_that_dial_each_other_at_once_keep_one_connection_under_a_limit() {
     run(async |net| {
-        net.configure_binding(|binding| binding.with_max_peers(Some(20)));
+        net.configure_binding(|binding| binding.with_max_peers(Some(20)).with_closing_surplus(true));
         let all = start_network(&net, 10, |_| Options { gossips: true, ..Options::default() }).await;
         let count_redundant = |application: &Application| {
             let info = application.with_swarm(|swarm| swarm.network_info());
@@ -147,4 +147,44 @@ fn a_node_that_has_left_keeps_no_connection_alive() {
         net.advance(MINUTE).await;
         assert_eq!(all[4].count_peers(), 4);
     });
+}
+
+#[test]
+fn a_limit_on_incoming_connections_takes_no_outgoing_one() {
+    run(async |net| {
+        let all = start_network(&net, 6, |_| Options::default()).await;
+        let node = Application::start(&net, Options { max_incoming: Some(2), ..Options::default() });
+        let knock = async || {
+            let user = Application::start(&net, Options { lacks_neblo: true, is_home: true, ..Options::default() });
+            user.befriend(&node, node.machine.address());
+            net.advance(SECOND).await;
+            user
+        };
+        let users = [knock().await, knock().await, knock().await];
+        assert_eq!(users.each_ref().map(|user| node.is_connected(user)), [true, true, false]);
+        join(&node, all.first()).await;
+        wait_until_ready(&net, std::slice::from_ref(&node)).await;
+        net.wait_until(async || all.iter().all(|other| node.is_connected(other))).await;
+        net.advance(30 * SECOND).await;
+        knock().await;
+        net.advance(20 * SECOND).await;
+        assert!(all.iter().all(|other| node.is_connected(other)));
+    });
+}
+
+/// Returns how many peers the applications lose, when NEBLO has room for only two.
+fn count_lost_peers(gossips: bool, closes_surplus: bool) -> usize {
+    run(async |net| {
+        net.configure_binding(|binding| binding.with_max_peers(Some(2)).with_closing_surplus(closes_surplus));
+        let all = start_network(&net, 7, |_| Options { gossips, ..Options::default() }).await;
+        net.advance(40 * SECOND).await;
+        all.iter().map(|application| application.with_seen(|seen| seen.lost_peers.len())).sum()
+    })
+}
+
+#[test]
+fn a_connection_that_another_behaviour_uses_stays_unless_the_program_allows_its_close() {
+    assert_eq!(count_lost_peers(true, false), 0);
+    assert!(count_lost_peers(false, false) > 0);
+    assert!(count_lost_peers(true, true) > 0);
 }

@@ -7,6 +7,7 @@ mod clients;
 mod comparison;
 mod keep_alive;
 mod limits;
+mod metrics;
 mod relays;
 mod setups;
 

@@ -84,3 +84,23 @@ fn a_relay_without_limits_carries_streams() {
         expect_answers(&all).await;
     });
 }
+
+#[test]
+fn a_circuit_stays_while_another_behaviour_has_a_stream_on_it() {
+    run(async |net| {
+        // The time limit of a circuit counts real time, which a slow machine could reach.
+        let relay = relay::Config { max_circuit_duration: HOUR, ..relay::Config::default() };
+        let relay = Application::start(&net, Options { relay: Some(relay), ..Options::default() });
+        join(&relay, None).await;
+        let homes =
+            [(); 2].map(|()| Application::start(&net, Options { is_home: true, gossips: true, ..Options::default() }));
+        for home in &homes {
+            home.listen_at(&net, &relay).await;
+            home.with_swarm(|swarm| swarm.listen_on(home.machine.address())).unwrap();
+            join(home, Some(&relay)).await;
+        }
+        net.advance(MINUTE).await;
+        let (relayed, open) = relay.with_seen(|seen| (seen.relayed_circuits, seen.open_circuits));
+        assert!(relayed > 0 && open == relayed, "{open} of {relayed}");
+    });
+}
