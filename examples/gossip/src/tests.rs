@@ -63,8 +63,7 @@ impl Topic {
             let machine = net.add_machine();
             let behaviour = machine.create_behaviour();
             let neblo = behaviour.handle();
-            let mut options = Options::default();
-            options.is_exit = *conduct != Closed;
+            let options = Options::default().with_exit(*conduct != Closed);
             let (authenticity, config) = settings();
             let mut gossipsub = gossip::Behaviour::with_options(&neblo, authenticity, config, options).unwrap();
             if *conduct != Outside {

@@ -29,10 +29,10 @@ async fn call(connection: &Connection, text: &str) -> io::Result<String> {
 }
 
 async fn run_command(host: &Host, line: &str) -> Result<String, Box<dyn Error>> {
-    let (neblo, mut invitation) = (host.handle(), InviteOptions::default());
+    let neblo = host.handle();
     match line.split_once(' ').unwrap_or((line, "")) {
         ("invite", whom @ ("" | "--mine")) => {
-            invitation.people = (whom == "--mine").then_some(0);
+            let invitation = InviteOptions::default().with_people((whom == "--mine").then_some(0));
             Ok(host.invite(invitation)?.code.to_string())
         }
         ("serve", "") => {

@@ -105,7 +105,7 @@ pub(crate) fn statement(seed: u8, guest: bool) -> Statement<PeerId> {
 
 /// A statement with resources.
 pub(crate) fn resourceful(seed: u8) -> Statement<PeerId> {
-    stated(seed, true, Resources { cpu: Some(4), bandwidth: Some(12_500) })
+    stated(seed, true, Resources::default().with_cpu(Some(4)).with_bandwidth(Some(12_500)))
 }
 
 pub(crate) fn row() -> LeaderRow<PeerId> {

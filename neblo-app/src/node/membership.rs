@@ -34,8 +34,8 @@ struct HostStorage {
     pasted_secret: Option<NetworkSecret>,
 }
 
-fn explain_storage(error: impl std::fmt::Display) -> Error {
-    Error::Storage(error.to_string())
+fn explain_storage(error: impl std::error::Error + Send + Sync + 'static) -> Error {
+    Error::Storage(neblo_host::Cause::new(error))
 }
 
 impl HostStorage {

@@ -136,7 +136,7 @@ fn configure_protocol(config: &Config) -> neblo_behaviour::Config {
     let mut protocol = neblo_behaviour::Config::default()
         .with_path_policy(config.paths.policy())
         .with_batch_schedule(config.paths.describe_batches())
-        .with_resources(Resources { cpu, bandwidth });
+        .with_resources(Resources::default().with_cpu(cpu).with_bandwidth(bandwidth));
     protocol.max_streams = config.limits.relayed_streams;
     protocol
 }

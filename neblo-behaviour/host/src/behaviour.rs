@@ -46,6 +46,7 @@ use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;
 use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
+use crate::cause::Cause;
 use crate::{builder::Builder, error::Error};
 
 pub(crate) use self::circuit_queue::CircuitQueue;
@@ -107,7 +108,6 @@ impl std::fmt::Debug for Behaviour {
 /// Returns the behaviours, and the transport of their circuits.
 pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::client::Transport), Error> {
     let clock = &builder.clock;
-    let failed = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     let (key, connections, meets) = (&builder.identity, builder.max_connections, builder.ipfs.is_some());
     let mut binding = SwarmConfig::default().with_relay_rate(builder.relay_rate).with_clock(clock.clone());
     binding = binding.with_memory_budget(builder.budget.clone()).for_host();
@@ -131,7 +131,10 @@ pub(crate) fn build_behaviour(builder: &Builder) -> Result<(Behaviour, relay::cl
     let ping_every = if meets { PING_RELAYS_EVERY } else { REPEATED_AFTER };
     let peer = key.public().to_peer_id();
     let mdns = if builder.uses_mdns {
-        Some(mdns::tokio::Behaviour::new(mdns::Config::default(), peer).map_err(|error| failed(&error))?)
+        Some(
+            mdns::tokio::Behaviour::new(mdns::Config::default(), peer)
+                .map_err(|error| Error::Transport(Cause::new(error)))?,
+        )
     } else {
         None
     };

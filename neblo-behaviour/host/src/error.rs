@@ -6,13 +6,15 @@ use libp2p::{Multiaddr, TransportError, swarm::DialError};
 use neblo_behaviour::internal::address_policy::Veto;
 use neblo_behaviour::swarm::circle::MAX_STEPS;
 
+use crate::cause::{Cause, find_cause};
+
 /// A failure of a host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The system lacks something that a transport needs.
     #[error("cannot set up the transports: {0}")]
-    Transport(String),
+    Transport(#[source] Cause),
     /// The system refuses an address.
     #[error("cannot listen on {address}: {cause}")]
     #[non_exhaustive]
@@ -21,18 +23,19 @@ pub enum Error {
         address: Multiaddr,
         /// The kind of the system's error, if it has named one.
         kind: Option<ErrorKind>,
-        /// The system's words.
-        cause: String,
+        /// The system's error.
+        #[source]
+        cause: Cause,
     },
     /// The task that polls the swarm has ended.
     #[error("the node's network task has stopped")]
     Stopped,
     /// The protocol has failed.
     #[error("{0}")]
-    Protocol(neblo_behaviour::Failure),
-    /// The storage has failed, in its own words.
+    Protocol(#[source] neblo_behaviour::Failure),
+    /// The storage has failed.
     #[error("{0}")]
-    Storage(String),
+    Storage(#[source] Cause),
     /// The node has neither founded a network, nor taken a code.
     #[error("this node is in no network yet")]
     NoNetwork,
@@ -86,6 +89,19 @@ pub enum Error {
     NoMember,
 }
 
+impl Error {
+    /// Returns whether the same call can succeed later, as [`Failure::is_retryable`](crate::Failure::is_retryable) does.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Protocol(failure) => failure.is_retryable(),
+            // Another program may give the port up, and a network may come up.
+            Self::Listen { kind, .. } => matches!(kind, Some(ErrorKind::AddrInUse | ErrorKind::AddrNotAvailable)),
+            Self::NoAddress => true,
+            _ => false,
+        }
+    }
+}
+
 /// A failed attempt to dial a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -117,7 +133,18 @@ pub enum DialCause {
     UnknownName,
     /// This node cannot use the address, or must not.
     #[error("{0}")]
-    Vetoed(Veto),
+    Vetoed(#[source] Veto),
+}
+
+impl DialCause {
+    /// Returns whether another dial of the same address can succeed later.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::NoAnswer | Self::UnknownName | Self::Other(_) => true,
+            Self::Unsupported | Self::WrongPeer => false,
+            Self::Vetoed(veto) => veto.is_retryable(),
+        }
+    }
 }
 
 /// Lists what has failed at each address.
@@ -147,12 +174,4 @@ fn read_transport_error(error: &TransportError<std::io::Error>) -> DialCause {
     }
     // Each transport has words of its own for that.
     if cause.contains("timed out") || cause.contains("Timeout") { DialCause::NoAnswer } else { DialCause::Other(cause) }
-}
-
-/// Returns the innermost error. The outer ones tell a user nothing to act on.
-pub(crate) fn find_cause(mut error: &dyn std::error::Error) -> String {
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
 }

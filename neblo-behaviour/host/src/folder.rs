@@ -16,6 +16,7 @@ use neblo_durable::{create_folder, replace_file};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::cause::Cause;
 use crate::{error::Error, membership::Membership, post_files::PostFiles, saved_state::SavedState, storage::Storage};
 
 const IDENTITY: &str = "identity";
@@ -60,10 +61,8 @@ impl Folder {
         let path = path.as_ref();
         let folder = Self::try_open(path).map_err(|error| explain(path, error))?;
         if let Some(Err(error)) = folder.read(STATE)?.map(|bytes| serde_json::from_slice::<StateFile>(&bytes)) {
-            return Err(explain(
-                &path.join(STATE),
-                format!("{error}; without this file, the node asks its circle again"),
-            ));
+            let cause = Cause::of_file(&path.join(STATE), error);
+            return Err(Error::Storage(cause.with_advice("without this file, the node asks its circle again")));
         }
         Ok(folder)
     }
@@ -154,8 +153,8 @@ impl Storage for Folder {
     }
 }
 
-fn explain(path: &Path, error: impl std::fmt::Display) -> Error {
-    Error::Storage(format!("cannot use {}: {error}", path.display()))
+fn explain(path: &Path, error: impl std::error::Error + Send + Sync + 'static) -> Error {
+    Error::Storage(Cause::of_file(path, error))
 }
 
 fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {

@@ -6,6 +6,7 @@ pub mod address;
 mod behaviour;
 mod budget;
 mod builder;
+mod cause;
 pub mod circle;
 pub mod code;
 mod error;
@@ -32,6 +33,7 @@ mod transport;
 mod udp_sockets;
 
 pub use builder::Builder;
+pub use cause::Cause;
 pub use code::{AddressMessage, JoinCode, RecoveryText};
 pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;

@@ -166,6 +166,13 @@ pub enum Refusal {
     Code(u16),
 }
 
+impl Refusal {
+    /// Returns whether the router may grant the same request later, without a change of its settings.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::NoAddress | Self::NoFreePort | Self::PortTaken | Self::NoAnswer)
+    }
+}
+
 /// A lack of reservations at circuit relays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -82,11 +82,23 @@ pub enum ReturnWay {
 /// Under the paper's policy ([`PathPolicy::paper`]), they help it to become leader. Otherwise, only the bandwidth counts: paths avoid
 /// slow relays, and relaying takes a part of it at most. A node that claims none measures its line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Resources {
     /// Number of processors.
     pub cpu: Option<u32>,
     /// Bandwidth in KiB a second.
     pub bandwidth: Option<u32>,
+}
+
+impl Resources {
+    /// Sets the number of processors.
+    pub fn with_cpu(self, cpu: Option<u32>) -> Self {
+        Self { cpu, ..self }
+    }
+    /// Sets the bandwidth in KiB a second.
+    pub fn with_bandwidth(self, bandwidth: Option<u32>) -> Self {
+        Self { bandwidth, ..self }
+    }
 }
 
 impl Default for Config {
@@ -147,6 +159,11 @@ impl Config {
         self.carry_rate = bytes_per_second.max(1024);
         self
     }
+    /// Sets the width of a finger's range, relative to its distance (0 to 1).
+    pub fn with_delta(mut self, delta: f64) -> Self {
+        self.delta = if delta.is_nan() { 0.0 } else { delta.clamp(0.0, 1.0) };
+        self
+    }
     /// Sets how often a member asks its successor for its state (at least 100 ms).
     pub fn with_stabilise_every(mut self, every: Duration) -> Self {
         self.stabilise_every = every.max(Duration::from_millis(100));
@@ -165,6 +182,16 @@ impl Config {
     /// Sets the resources that this node claims.
     pub fn with_resources(mut self, resources: Resources) -> Self {
         self.resources = resources;
+        self
+    }
+    /// Sets the most streams that this node relays at once.
+    pub fn with_max_streams(mut self, streams: usize) -> Self {
+        self.max_streams = streams;
+        self
+    }
+    /// Sets the most streams that this node relays at once for one neighbour.
+    pub fn with_max_streams_per_neighbour(mut self, streams: usize) -> Self {
+        self.max_streams_per_neighbour = streams;
         self
     }
     /// Sets when posts for later appear. All members of a circle must use the same.

@@ -15,14 +15,30 @@ const LEAST_CACHE_TIME: Duration = Duration::from_secs(10);
 
 /// What this node does as an exit.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Options {
-    /// Whether it takes the messages of others, for all topics that it subscribes to. Default: true.
-    pub is_exit: bool,
-    /// Messages that it takes in a second, from all authors together. Default: 1.
-    pub messages_per_second: u32,
-    /// Messages that it takes at once after a quiet time. Default: 8.
-    pub burst: u32,
+    pub(super) is_exit: bool,
+    pub(super) messages_per_second: u32,
+    pub(super) burst: u32,
+}
+
+impl Options {
+    /// Sets whether it takes the messages of others, for all topics that it subscribes to. Default: true.
+    #[must_use]
+    pub fn with_exit(self, is_exit: bool) -> Self {
+        Self { is_exit, ..self }
+    }
+
+    /// Sets the messages that it takes in a second, from all authors together. Default: 1.
+    #[must_use]
+    pub fn with_messages_per_second(self, messages_per_second: u32) -> Self {
+        Self { messages_per_second, ..self }
+    }
+
+    /// Sets the messages that it takes at once after a quiet time. Default: 8.
+    #[must_use]
+    pub fn with_burst(self, burst: u32) -> Self {
+        Self { burst, ..self }
+    }
 }
 
 impl Default for Options {

@@ -31,17 +31,17 @@ pub struct Address {
 }
 
 /// The error for a text that is no [`Address`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this is not the address of a NEBLO listener, or it is damaged: copy it again")]
 #[non_exhaustive]
 pub struct AddressError;
 
-impl fmt::Display for AddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this is not the address of a NEBLO listener, or it is damaged: copy it again")
+impl AddressError {
+    /// Returns whether trying again can help. It never does, because the text stays the same.
+    pub fn is_retryable(&self) -> bool {
+        false
     }
 }
-
-impl std::error::Error for AddressError {}
 
 impl From<AddressError> for std::io::Error {
     fn from(error: AddressError) -> Self {

@@ -11,6 +11,7 @@ use neblo_protocol::interface::Failure;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, watch};
 
 use super::control::Control;
+use super::error::EndedInPause;
 use super::pause::CallerGate;
 use super::resumable::{Status, StreamState};
 use super::stats::ConnectionStats;
@@ -83,9 +84,7 @@ impl Connection {
     pub async fn open_stream(&self) -> io::Result<Stream> {
         let permit = self.control.outbound.clone().acquire_owned().await.map_err(|_| explain_end())?;
         self.open_with(permit).await.ok_or_else(|| match self.find_pause_reason() {
-            Some(reason) => {
-                io::Error::new(ErrorKind::NotConnected, format!("the connection has ended in a pause: {reason}"))
-            }
+            Some(reason) => io::Error::new(ErrorKind::NotConnected, EndedInPause(reason)),
             None => explain_end(),
         })
     }

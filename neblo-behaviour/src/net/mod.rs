@@ -66,6 +66,7 @@ mod control;
 mod dialer;
 pub mod discovery;
 mod driver;
+mod error;
 mod greeting;
 mod hit;
 mod listener;
@@ -87,6 +88,7 @@ pub use self::connection::Connection;
 #[cfg(feature = "hyper")]
 pub use self::connector::Connector;
 pub use self::hit::{Hit, HitEvent, Hits};
+pub use self::error::ErrorExt;
 pub use self::listener::{ListenOptions, Listener};
 pub use self::listeners::{ListenerEvent, Listeners};
 pub use self::stats::ConnectionStats;

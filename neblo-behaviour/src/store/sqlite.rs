@@ -2,7 +2,7 @@
 
 use std::io;
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use neblo_protocol::address::OverlayAddr;
 use rusqlite::{Connection, OptionalExtension, params};
@@ -22,6 +22,14 @@ const SCHEMA: &str = "
 #[derive(Debug)]
 pub struct SqliteBackend(Connection);
 
+/// Names the file that an error concerns.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {source}", path.display())]
+struct FileError {
+    path: PathBuf,
+    source: io::Error,
+}
+
 impl SqliteBackend {
     /// Opens a store's file, or creates it. It stays locked until the store has ended.
     ///
@@ -30,7 +38,7 @@ impl SqliteBackend {
     /// The file cannot be opened, another store uses it, or it is no file of a store. It is not changed then.
     pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        let name_file = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+        let name_file = |source: io::Error| io::Error::new(source.kind(), FileError { path: path.to_owned(), source });
         let connection = Connection::open(path).map_err(io::Error::other).map_err(name_file)?;
         if !prepare(&connection).map_err(io::Error::other).map_err(name_file)? {
             let text = "this is no file of a store, or a later release has written it";

@@ -260,17 +260,17 @@ impl Interval {
 }
 
 /// The error of [`Clock::timeout`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the time is over")]
 #[non_exhaustive]
 pub struct Elapsed;
 
-impl fmt::Display for Elapsed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the time is over")
+impl Elapsed {
+    /// Returns whether trying again can help. It always can.
+    pub fn is_retryable(&self) -> bool {
+        true
     }
 }
-
-impl std::error::Error for Elapsed {}
 
 /// Keeps a virtual clock from advancing until it is dropped. [`Clock::hold`] returns it.
 #[must_use = "the clock advances again when this is dropped"]

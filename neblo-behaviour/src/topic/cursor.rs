@@ -42,17 +42,17 @@ impl FromStr for Cursor {
 }
 
 /// A text is no [`Cursor`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this is no cursor of a topic")]
 #[non_exhaustive]
 pub struct InvalidCursor;
 
-impl fmt::Display for InvalidCursor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this is no cursor of a topic")
+impl InvalidCursor {
+    /// Returns whether trying again can help. It never does, because the text stays the same.
+    pub fn is_retryable(&self) -> bool {
+        false
     }
 }
-
-impl std::error::Error for InvalidCursor {}
 
 #[cfg(test)]
 mod tests {

@@ -81,17 +81,17 @@ impl FromStr for WithdrawalToken {
 }
 
 /// A text is no [`WithdrawalToken`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this is no token that withdraws a post")]
 #[non_exhaustive]
 pub struct InvalidToken;
 
-impl fmt::Display for InvalidToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this is no token that withdraws a post")
+impl InvalidToken {
+    /// Returns whether trying again can help. It never does, because the text stays the same.
+    pub fn is_retryable(&self) -> bool {
+        false
     }
 }
-
-impl std::error::Error for InvalidToken {}
 
 #[cfg(test)]
 mod tests {

@@ -30,8 +30,8 @@ impl Service {
     pub(super) fn write_invitation(&self, request: InviteRequest) -> Result<model::Invitation, NodeProblem> {
         request.name.as_deref().map_or(Ok(()), check_title)?;
         self.node.check_membership()?;
-        let (host, mut options) = (self.node.net.host(), InviteOptions::default());
-        (options.name, options.people) = (request.name, request.people);
+        let host = self.node.net.host();
+        let options = InviteOptions::default().with_name(request.name).with_people(request.people);
         let Invitation { code, reach, .. } = host.invite(options).map_err(|error| match error {
             Error::NoAddress if self.node.config().hide_home => {
                 NodeProblem::new(Code::Unreachable, "you hide your home, and know no friend whom others can reach")

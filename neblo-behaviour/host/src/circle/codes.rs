@@ -28,6 +28,20 @@ pub struct InviteOptions {
     pub people: Option<u8>,
 }
 
+impl InviteOptions {
+    /// Sets a note that stays on this node.
+    #[must_use]
+    pub fn with_name(self, name: Option<String>) -> Self {
+        Self { name, ..self }
+    }
+
+    /// Sets the number of [people](Self::people) that the code counts for.
+    #[must_use]
+    pub fn with_people(self, people: Option<u8>) -> Self {
+        Self { people, ..self }
+    }
+}
+
 /// A new code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -46,3 +46,10 @@ pub enum CodeError {
     #[error("the text has several different codes")]
     Several,
 }
+
+impl CodeError {
+    /// Returns whether trying again can help. It never does, because the text stays the same.
+    pub fn is_retryable(&self) -> bool {
+        false
+    }
+}

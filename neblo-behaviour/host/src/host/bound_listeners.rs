@@ -7,10 +7,10 @@ use libp2p::{Multiaddr, core::transport::ListenerId};
 use neblo_behaviour::internal::address::{ip, is_v6};
 use neblo_behaviour::internal::address_policy::Network;
 
-use super::listen::{check_free, find_port, is_taken, set_port};
+use super::listen::{check_free, explain_refusal, find_port, is_taken, set_port};
 use super::state::Shared;
-use crate::error::{Error, find_cause};
-use crate::ports::find_error_kind;
+use crate::cause::Cause;
+use crate::error::Error;
 use crate::swarm::AnySwarm;
 
 /// Ports to draw from. They lie below those that systems give to outgoing connections.
@@ -43,11 +43,8 @@ impl BoundListener {
             // The next call opens the new one, after the swarm has reported the end of this one.
             swarm.remove_listener(listener);
         } else if let Some(binding) = wanted.filter(|_| self.open.is_none()) {
-            let listener = self.listen(swarm, shared, binding.1).map_err(|cause| Error::Listen {
-                address: self.configured.clone(),
-                kind: find_error_kind(&cause),
-                cause,
-            })?;
+            let listener =
+                self.listen(swarm, shared, binding.1).map_err(|cause| explain_refusal(&self.configured, cause))?;
             self.open = Some((binding, listener));
         }
         Ok(())
@@ -59,11 +56,11 @@ impl BoundListener {
         Some((network.find_bound_interface()?.index, host))
     }
 
-    fn listen(&self, swarm: &mut dyn AnySwarm, shared: &Shared, host: IpAddr) -> Result<ListenerId, String> {
+    fn listen(&self, swarm: &mut dyn AnySwarm, shared: &Shared, host: IpAddr) -> Result<ListenerId, Cause> {
         let address: Multiaddr = [host.into()].into_iter().chain(self.configured.iter().skip(1)).collect();
         let mut listen_on = |address: Multiaddr| {
-            check_free(&address).map_err(|error| error.to_string())?;
-            swarm.listen_on(address).map_err(|error| find_cause(&error))
+            check_free(&address).map_err(Cause::new)?;
+            swarm.listen_on(address).map_err(Cause::with_innermost_text)
         };
         if find_port(&address) != Some(0) {
             return listen_on(address);

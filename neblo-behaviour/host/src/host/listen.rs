@@ -9,7 +9,8 @@ use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, swarm:
 use neblo_behaviour::internal::address::{ip, is_v6};
 
 use super::{events::record_event, state::Shared};
-use crate::error::{Error, find_cause};
+use crate::cause::{Cause, find_cause};
+use crate::error::Error;
 use crate::ports::{self, find_error_kind};
 use crate::{reach::AddressManager, swarm::AnySwarm};
 
@@ -37,7 +38,6 @@ pub(super) async fn listen(
     configured: &Multiaddr,
     uses_sockets: bool,
 ) -> Result<(), Error> {
-    let failed = |cause: String| Error::Listen { address: configured.clone(), kind: find_error_kind(&cause), cause };
     let remembered = match find_port(configured) {
         Some(0) => shared.copy_saved().ports.get(configured).copied(),
         _ => None,
@@ -49,7 +49,7 @@ pub(super) async fn listen(
                 tracing::warn!(target: "neblo", "port {port} of the last run is taken ({error}), so the node uses another; invitations that you sent may no longer work");
             }
             // This machine has no such address now, and another port would not help.
-            Err(error) => return Err(failed(error)),
+            Err(error) => return Err(explain_refusal(configured, error)),
         }
     }
     match listen_on(swarm, shared, reach, configured.clone(), uses_sockets).await {
@@ -61,13 +61,17 @@ pub(super) async fn listen(
             }
             Ok(())
         }
-        Err(error) => Err(failed(error)),
+        Err(error) => Err(explain_refusal(configured, error)),
     }
 }
 
+pub(super) fn explain_refusal(configured: &Multiaddr, cause: Cause) -> Error {
+    Error::Listen { address: configured.clone(), kind: find_error_kind(&cause.to_string()), cause }
+}
+
 /// Whether another program has a port that the node once had. Windows also keeps changing ranges of ports for itself.
-pub(super) fn is_taken(error: &str) -> bool {
-    matches!(find_error_kind(error), Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
+pub(super) fn is_taken(cause: &Cause) -> bool {
+    matches!(find_error_kind(&cause.to_string()), Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
 }
 
 /// Listens on an address and returns the port, or `None` while the machine has no network.
@@ -77,14 +81,14 @@ async fn listen_on(
     reach: &mut AddressManager,
     address: Multiaddr,
     uses_sockets: bool,
-) -> Result<Option<u16>, String> {
+) -> Result<Option<u16>, Cause> {
     // Two addresses of this node may share a port.
     if uses_sockets && !reach.listening().iter().any(|own| find_port(own) == find_port(&address)) {
-        check_free(&address).map_err(|error| error.to_string())?;
+        check_free(&address).map_err(Cause::new)?;
     }
     let within = if is_any_v6(&address) { LISTEN_V6_WITHIN } else { LISTEN_WITHIN };
     let is_any = is_any(&address);
-    let listener: ListenerId = swarm.listen_on(address).map_err(|error| find_cause(&error))?;
+    let listener: ListenerId = swarm.listen_on(address).map_err(Cause::with_innermost_text)?;
     let mut deadline = shared.clock.sleep(within);
     loop {
         let event = tokio::select! {
@@ -92,7 +96,7 @@ async fn listen_on(
             event = poll_fn(|cx| swarm.poll_event(cx)) => event,
             // A wildcard listener stays open, and reports the addresses of a network that comes later.
             () = &mut deadline => {
-                return if is_any { Ok(None) } else { Err("the listener reported no address in time".into()) };
+                return if is_any { Ok(None) } else { Err(Cause::new("the listener reported no address in time")) };
             }
         };
         let result = match &event {
@@ -101,7 +105,7 @@ async fn listen_on(
             }
             SwarmEvent::ListenerClosed { listener_id, reason, .. } if *listener_id == listener => {
                 let why = reason.as_ref().err().map_or_else(|| "closed".to_owned(), |error| find_cause(error));
-                Some(Err(why))
+                Some(Err(Cause::new(why)))
             }
             _ => None,
         };

@@ -10,6 +10,7 @@ use neblo_behaviour::{Config, Failure, Handle};
 
 use super::Host;
 use crate::behaviour::{Behaviour, build_behaviour};
+use crate::cause::Cause;
 use crate::network_monitor::NetworkMonitor;
 use crate::own_behaviour::{Both, OwnBehaviour};
 use crate::transport::{BoxedTransport, MAX_STREAMS_PER_NEIGHBOUR, build_transport};
@@ -70,10 +71,12 @@ pub(crate) struct Parts {
 
 pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
     if builder.interface.is_some() && (builder.uses_mdns || !builder.uses_sockets) {
-        return Err(Error::Transport("neither mDNS nor a program's own transport can be tied to an interface".into()));
+        return Err(Error::Transport(Cause::new(
+            "neither mDNS nor a program's own transport can be tied to an interface",
+        )));
     }
     if builder.hides_home && builder.uses_mdns {
-        return Err(Error::Transport("mDNS would show the addresses of a hidden home".into()));
+        return Err(Error::Transport(Cause::new("mDNS would show the addresses of a hidden home")));
     }
     if builder.uses_network() {
         let needs_vpn = builder.saved.needs_vpn && !builder.may_run_without_vpn;
@@ -96,6 +99,6 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
             .with_substream_upgrade_protocol_override(Version::V1Lazy)
     });
     let transport =
-        build_transport(builder, own_transport, circuits).map_err(|error| Error::Transport(error.to_string()))?;
+        build_transport(builder, own_transport, circuits).map_err(|error| Error::Transport(Cause::new(error)))?;
     Ok(Parts { transport, behaviour, config })
 }

@@ -44,6 +44,13 @@ pub enum WireError {
     Trailing,
 }
 
+impl WireError {
+    /// Returns whether trying again can help. It never does, because the bytes stay the same.
+    pub fn is_retryable(&self) -> bool {
+        false
+    }
+}
+
 /// A value with a wire form.
 pub trait Wire: Sized {
     fn put(&self, writer: &mut Writer);

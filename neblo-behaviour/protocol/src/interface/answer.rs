@@ -86,7 +86,7 @@ pub enum Failure {
     Gone,
     /// A peer on the way refused the stream.
     #[error("the stream was refused: {0}")]
-    StreamRefused(Refusal),
+    StreamRefused(#[source] Refusal),
     /// The node shut down.
     #[error("the node has shut down")]
     Closed,
@@ -135,6 +135,7 @@ pub enum Failure {
         /// Number of members that it can use as relays.
         relays: usize,
         /// The reason why it cannot use the others.
+        #[source]
         obstacle: Obstacle,
     },
     /// The receiver has answered "not yet" until the time was over.
@@ -204,7 +205,7 @@ impl Failure {
             | Self::TooFew { .. }
             | Self::CircleFull
             | Self::LeadsAlone => (ErrorKind::NetworkUnreachable, true),
-            Self::TooFewRelays { obstacle, .. } => (ErrorKind::NetworkUnreachable, *obstacle == Obstacle::NoRoom),
+            Self::TooFewRelays { obstacle, .. } => (ErrorKind::NetworkUnreachable, obstacle.is_retryable()),
             Self::PartialCatalogue => (ErrorKind::PermissionDenied, false),
             Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
                 (ErrorKind::PermissionDenied, false)

@@ -26,3 +26,10 @@ pub enum Obstacle {
     #[error("the program has banned the others")]
     Banned,
 }
+
+impl Obstacle {
+    /// Returns whether it can go away by itself.
+    pub fn is_retryable(&self) -> bool {
+        *self == Self::NoRoom
+    }
+}

@@ -70,6 +70,10 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Returns whether another stream can succeed later.
+    pub fn is_retryable(&self) -> bool {
+        *self != Self::Protocol
+    }
     /// Returns the refusal's byte on the wire. 0 means granted.
     pub fn code(self) -> u8 {
         match self {

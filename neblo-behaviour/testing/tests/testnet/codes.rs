@@ -14,9 +14,7 @@ use super::{MINUTE, SECOND};
 const DAY: i64 = 24 * 60 * 60;
 
 fn invite(host: &Host, people: Option<u8>) -> JoinCode {
-    let mut options = InviteOptions::default();
-    options.people = people;
-    host.invite(options).unwrap().code
+    host.invite(InviteOptions::default().with_people(people)).unwrap().code
 }
 
 async fn start(builder: Builder) -> Result<Host, Error> {

@@ -2,6 +2,7 @@
 
 mod circles;
 mod codes;
+mod errors;
 mod faults;
 mod flights;
 mod guests;

@@ -69,7 +69,7 @@ impl Homes {
     }
 
     fn state_speed(&mut self, peer: u32) {
-        self.friends.config.resources = Resources { cpu: None, bandwidth: Some(round(self.lines[peer as usize])) };
+        self.friends.config.resources = Resources::default().with_bandwidth(Some(round(self.lines[peer as usize])));
     }
 
     fn set_address(&mut self, peer: u32) {

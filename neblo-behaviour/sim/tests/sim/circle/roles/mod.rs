@@ -65,7 +65,7 @@ impl Watched {
         });
         for peer in 1..people {
             if evening == Evening::Homes {
-                friends.config.resources = Resources { cpu: None, bandwidth: Some(round(LINES[peer as usize])) };
+                friends.config.resources = Resources::default().with_bandwidth(Some(round(LINES[peer as usize])));
                 let blocked = SYMMETRIC.into_iter().filter(|_| peer >= 3 && peer % 2 == 1);
                 blocked.for_each(|other| friends.sim.block_direct(peer, other, true));
             }
