@@ -87,8 +87,8 @@ pub use self::address::{Address, AddressError};
 pub use self::connection::Connection;
 #[cfg(feature = "hyper")]
 pub use self::connector::Connector;
-pub use self::hit::{Hit, HitEvent, Hits};
 pub use self::error::ErrorExt;
+pub use self::hit::{Hit, HitEvent, Hits};
 pub use self::listener::{ListenOptions, Listener};
 pub use self::listeners::{ListenerEvent, Listeners};
 pub use self::stats::ConnectionStats;
