@@ -107,6 +107,24 @@ async fn read_broken(mut stream: Stream) -> usize {
 }
 
 #[test]
+#[ignore = "runs in .ci/long-tests"]
+fn an_embedded_program_publishes_in_a_circle_of_nodes() {
+    run_test(async {
+        let circle = Circle::start(4);
+        let host = circle.embed().await;
+        let mut listener = host.handle().offer("recipes", "Apple pie").await?;
+        let hits = host.handle().search("recipes", "apple").await?;
+        let mut stream = host.handle().dial(&hits[0]).await?.open_stream().await?;
+        tokio::spawn(echo(listener.accept_stream().await?));
+        check_echo(&mut stream).await;
+        for node in &circle.nodes {
+            assert!(!node.run(&["browse"]).stdout.contains("Apple"), "it is no file");
+        }
+        Ok(listener.withdraw().await?)
+    });
+}
+
+#[test]
 fn streams_keep_their_contract_through_the_node() {
     run_test(async {
         let circle = Circle::start(4);

@@ -42,7 +42,7 @@ impl Handle {
     ///
     /// The node renews the publication while the listener lives, and [pauses](super::Pause) it below four people. Its
     /// [address](Listener::address) follows from name, description and the node's identity, so it stays the same after a restart.
-    /// Nobody can tell from two addresses that they belong to one node.
+    /// Two addresses do not show that they belong to one node. The leader sees that, because both come over one path.
     ///
     /// Without its listener, a circle lists it for another week or two, unless you [withdraw](Listener::withdraw) it. An open network
     /// drops it with its listener.
