@@ -12,7 +12,6 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
-use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::net::{Address, Connection, ListenOptions, Listener, Stream};
 use neblo_behaviour::swarm::Refusal;
 use neblo_behaviour::{Failure, Handle};

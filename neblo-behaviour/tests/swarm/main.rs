@@ -75,8 +75,8 @@ async fn open_raw(server: &Handle, caller: &Handle, count: usize) -> (Offer, Vec
 
 /// Returns the messages that arrive at a port.
 async fn receive_messages(handle: &Handle, port: u16) -> impl futures::Stream<Item = Delivery> + use<> {
-    let (sender, messages) = futures::channel::mpsc::unbounded();
-    let receive = move |_: &Handle, delivery: Delivery| drop(sender.unbounded_send(delivery));
+    let (mut sender, messages) = futures::channel::mpsc::channel(64);
+    let receive = move |_: &Handle, delivery: Delivery| drop(sender.try_send(delivery));
     handle.set_message_receiver(port, receive).await.unwrap();
     messages
 }
