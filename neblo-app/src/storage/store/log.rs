@@ -142,7 +142,7 @@ mod tests {
 
         copy(dir.path(), restored.path(), LOG);
         assert_eq!(read_state(restored.path()).as_deref(), Some("old"));
-        let aside = format!("{LOG}.aside-{:08x}", read_id(&store.connection()).unwrap());
+        let aside = format!("{LOG}.aside-{:08x}", store.read(read_id).unwrap());
         assert_eq!(fs::read(restored.path().join(aside)).unwrap(), fs::read(dir.path().join(LOG)).unwrap());
     }
 }

@@ -4,6 +4,7 @@
 
 mod consents;
 mod copies;
+mod database;
 mod downloads;
 mod follows;
 mod kept;
@@ -29,9 +30,10 @@ use neblo_platform::{
     paths::{decode_path, encode_path},
     rights::create_private_options,
 };
-use parking_lot::{Mutex, MutexGuard};
-use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Transaction, TransactionBehavior, types::FromSql};
+use parking_lot::Mutex;
+use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, types::FromSql};
 
+use self::database::Database;
 use super::own_files;
 use crate::tasks;
 
@@ -48,6 +50,8 @@ pub(crate) use withdrawals::Withdrawal;
 
 /// Name of the database in the data directory.
 pub(crate) const FILE_NAME: &str = "neblo.sqlite";
+/// Statements that stay prepared. That is room for all that run once for each publication or download.
+const CACHED_STATEMENTS: usize = 64;
 
 /// The reason why the database failed.
 #[derive(Debug, thiserror::Error)]
@@ -132,7 +136,7 @@ struct Shared {
     file: Id,
     /// The same across restarts of the computer, until the file is copied or moved.
     mark: String,
-    connection: Mutex<Connection>,
+    database: Database,
     clock: Clock,
     /// Why the disk has last refused a change.
     write_failure: Mutex<Option<String>>,
@@ -152,8 +156,8 @@ impl Store {
         let mut connection = connect(&path).map_err(|e| convert_error(&path, e))?;
         schema::prepare(&mut connection, &path)?;
         let mark = mark_file(&path, file);
-        let (connection, write_failure) = (Mutex::new(connection), Mutex::default());
-        Ok(Self { shared: Arc::new(Shared { path, file, mark, connection, clock, write_failure }) })
+        let (database, write_failure) = (Database::new(connection), Mutex::default());
+        Ok(Self { shared: Arc::new(Shared { path, file, mark, database, clock, write_failure }) })
     }
 
     /// Runs `work` on a thread that may block.
@@ -185,7 +189,7 @@ impl Store {
     /// Tells why the disk has refused the last change, with the remedy. `None` once it takes data again. Blocks on the disk.
     pub(crate) fn find_write_failure(&self) -> Option<String> {
         let failure = self.shared.write_failure.lock().clone()?;
-        if self.write(|tx| log::repeat_id(tx)).is_ok() {
+        if self.write(log::repeat_id).is_ok() {
             *self.shared.write_failure.lock() = None;
             return None;
         }
@@ -206,68 +210,50 @@ impl Store {
         i64::try_from(self.clock().unix_seconds()).unwrap_or(i64::MAX)
     }
 
-    fn connection(&self) -> MutexGuard<'_, Connection> {
-        // SQLite rolled back the transaction of a thread that panicked.
-        self.shared.connection.lock()
-    }
-
     /// Runs a query.
     fn read<T>(&self, work: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        work(&self.connection())
-            .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a query of the database has failed"))
+        let read = self.shared.database.read(work);
+        read.inspect_err(|error| tracing::debug!(target: "neblo", %error, "a query of the database has failed"))
             .map_err(|e| self.convert_error(e))
     }
 
-    /// Runs a transaction, and returns once it outlasts a power cut.
-    fn write<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        self.write_with("FULL", work)
+    /// Runs a transaction, and returns once it outlasts a power cut. Those of several threads share one sync.
+    fn write<T>(&self, work: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T, StoreError> {
+        self.shared.database.write(work).map_err(|error| self.record_write_failure(error))
     }
 
     /// Runs a transaction that a power cut may undo. It is only for progress and caches.
-    fn write_lazily<T>(&self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        self.write_with("NORMAL", work)
+    fn write_lazily<T>(&self, work: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T, StoreError> {
+        self.shared.database.write_lazily(work).map_err(|error| self.record_write_failure(error))
     }
 
-    fn write_with<T>(
-        &self,
-        synchronous: &str,
-        work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
-    ) -> Result<T, StoreError> {
-        let mut connection = self.connection();
-        let begin = || -> rusqlite::Result<T> {
-            connection.pragma_update(None, "synchronous", synchronous)?;
-            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            let changes = transaction.total_changes();
-            let value = work(&transaction)?;
-            if transaction.total_changes() != changes {
-                log::repeat_id(&transaction)?;
-            }
-            transaction.commit()?;
-            Ok(value)
-        };
-        begin().map_err(|error| {
-            tracing::debug!(target: "neblo", %error, "a change of the database has failed");
-            let error = self.convert_error(error);
-            if matches!(error, StoreError::Open { .. } | StoreError::DiskFull { .. }) {
-                *self.shared.write_failure.lock() = Some(error.to_string());
-            }
-            error
-        })
+    fn record_write_failure(&self, error: rusqlite::Error) -> StoreError {
+        tracing::debug!(target: "neblo", %error, "a change of the database has failed");
+        let error = self.convert_error(error);
+        if matches!(error, StoreError::Open { .. } | StoreError::DiskFull { .. }) {
+            *self.shared.write_failure.lock() = Some(error.to_string());
+        }
+        error
     }
 
-    /// Removes deleted data from the write-ahead log, which would keep it for a long time.
+    /// Removes deleted data from the write-ahead log, which would keep it for a long time. An empty log costs no sync.
     fn wipe(&self) -> Result<(), StoreError> {
         self.read(|db| db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())))
     }
 
+    #[cfg(test)]
+    pub(crate) fn count_steps(&self) -> Arc<std::sync::atomic::AtomicUsize> {
+        self.shared.database.count_steps()
+    }
+
     /// Runs one statement. Returns whether it has changed a row.
     fn execute(&self, sql: &str, params: impl Params) -> Result<bool, StoreError> {
-        self.write(|tx| tx.execute(sql, params)).map(|rows| rows > 0)
+        self.write(|tx| tx.prepare_cached(sql)?.execute(params)).map(|rows| rows > 0)
     }
 
     /// Reads one value. `None` if the row is missing or the value is `NULL`.
     fn read_value<T: FromSql>(&self, sql: &str, params: impl Params) -> Result<Option<T>, StoreError> {
-        self.read(|db| db.query_row(sql, params, |row| row.get(0)).optional()).map(Option::flatten)
+        self.read(|db| db.prepare_cached(sql)?.query_row(params, |row| row.get(0)).optional()).map(Option::flatten)
     }
 
     fn convert_error(&self, error: rusqlite::Error) -> StoreError {
@@ -309,6 +295,7 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
 fn open_connection(path: &Path, is_shared: bool) -> rusqlite::Result<Connection> {
     let connection = Connection::open(path)?;
     connection.busy_timeout(Duration::from_secs(5))?;
+    connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
     if !is_shared {
         connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
     }
