@@ -287,6 +287,19 @@ impl ListedPublication {
     }
 }
 
+/// Selects the publications that match any of its fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub(crate) struct PublicationFilter {
+    /// A root, a `neblo:` link or a `neblo-follow:` link.
+    pub(crate) link: Option<String>,
+    /// An absolute path. All whose saved path has `..` match too, because they may lead there.
+    pub(crate) path: Option<String>,
+    /// A published name.
+    pub(crate) name: Option<String>,
+}
+
 /// The user's answer whether the node publishes each new version of these publications.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

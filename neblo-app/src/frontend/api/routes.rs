@@ -104,6 +104,7 @@ routes! {
     post "/v1/tokens/revoke" programs::revoke: "Takes a token back. The port stays open after the last one",
 
     get "/v1/publications" publications: "Lists the publications",
+    post "/v1/publications/find" find_publications: "Lists the publications of a link, a path or a name",
     post "/v1/publish" publish: "Publishes a file or folder",
     post "/v1/publish/bytes" publish_bytes: "Publishes the body. The node keeps a copy",
     post "/v1/publications/check" check_publications: "Looks at all published files now",
@@ -252,6 +253,13 @@ async fn publications(State(service): State<Service>, browser: Browser) -> Answe
         all.iter_mut().filter_map(|it| it.note.as_mut()).for_each(remove_terminal_advice);
     }
     Ok(Json(all))
+}
+
+async fn find_publications(
+    State(service): State<Service>,
+    Json(filter): Json<super::PublicationFilter>,
+) -> Answer<Vec<ListedPublication>> {
+    Ok(Json(service.publications.find_publications(filter).await?))
 }
 
 async fn check_publications(State(service): State<Service>) -> Json<()> {

@@ -41,7 +41,9 @@ pub(in crate::node) struct Copies {
     /// Copies that are not published yet, with the times when they began. Each lies in a folder of its own.
     drafts: Mutex<BTreeMap<u32, (PathBuf, Instant)>>,
     /// The entries that the database does not know.
-    unknown: Mutex<Vec<String>>,
+    unknown: Mutex<BTreeSet<String>>,
+    /// The entries that may be unused: those that were just made, and those of ended drafts and publications.
+    released: Mutex<BTreeSet<String>>,
 }
 
 impl Copies {
@@ -49,7 +51,8 @@ impl Copies {
         let dir = store.locate_copies();
         ensure_private_folder(&dir).map_err(|error| failed(&dir, &error))?;
         let has_windows_names = has_windows_names(&dir);
-        Ok(Self { store, dir, has_windows_names, drafts: Mutex::default(), unknown: Mutex::default() })
+        let (drafts, unknown, released) = Default::default();
+        Ok(Self { store, dir, has_windows_names, drafts, unknown, released })
     }
 
     /// Whether `path` is a copy, not a file of the user.
@@ -65,7 +68,9 @@ impl Copies {
     /// Chooses the path for a new copy, in a folder of its own. Blocks on the database.
     pub(in crate::node) fn choose_path(&self, name: &str) -> Result<PathBuf, NodeProblem> {
         let name = if self.can_store(name) { name.into() } else { adapt_name(name) };
-        Ok(self.dir.join(reserve_name(&self.store)?).join(&*name))
+        let path = self.dir.join(reserve_name(&self.store)?).join(&*name);
+        self.release(&path);
+        Ok(path)
     }
 
     /// Blocks on the database.
@@ -88,15 +93,29 @@ impl Copies {
     }
 
     pub(in crate::node) fn end_draft(&self, number: u32) {
-        self.drafts.lock().remove(&number);
+        if let Some((path, _)) = self.drafts.lock().remove(&number) {
+            self.release(&path);
+        }
     }
 
     /// Returns whether there were any.
     pub(in crate::node) fn end_old_drafts(&self, now: Instant) -> bool {
         let mut drafts = self.drafts.lock();
-        let before = drafts.len();
-        drafts.retain(|_, (_, began)| now.saturating_duration_since(*began) < DRAFT_LIFETIME);
-        drafts.len() < before
+        let old = drafts.extract_if(.., |_, (_, began)| now.saturating_duration_since(*began) >= DRAFT_LIFETIME);
+        old.map(|(_, (path, _))| self.release(&path)).count() > 0
+    }
+
+    /// Notes that the entry with this path in it may be unused. It ignores a user's own file.
+    pub(in crate::node) fn release(&self, path: &Path) {
+        self.released.lock().extend(self.find_entry(path));
+    }
+
+    pub(super) fn take_released(&self) -> BTreeSet<String> {
+        std::mem::take(&mut self.released.lock())
+    }
+
+    fn find_entry(&self, path: &Path) -> Option<String> {
+        Some(path.strip_prefix(&self.dir).ok()?.iter().next()?.to_string_lossy().into_owned())
     }
 
     /// Saves `bytes` in a new file that only the user can read.
@@ -110,6 +129,7 @@ impl Copies {
     {
         let store = self.store.clone();
         let name = run_blocking(move || reserve_name(&store)).await?;
+        self.release(&self.dir.join(&name));
         let file = self.write(self.dir.clone(), Some(name), bytes).await?;
         run_blocking(move || {
             let path = file.path().to_owned();
@@ -196,40 +216,50 @@ impl Copies {
         Ok(file)
     }
 
-    /// Deletes the copies that this database has made, and that neither a draft nor any path in `used` needs. Blocks on the disk.
+    /// Deletes those of these entries that this database has made, and that neither a draft nor a publication needs. Blocks on the disk.
     ///
     /// All others stay. They may be younger than a restored database, and nothing else may have their data.
-    pub(super) fn delete_ended(&self, used: &BTreeSet<&Path>) -> Result<(), NodeProblem> {
+    pub(super) fn delete_unused(&self, names: BTreeSet<String>) -> Result<(), NodeProblem> {
         let explain = |error| failed(&self.dir, &error);
-        let found = list_names(&self.dir).map_err(explain)?;
-        let made = self.store.list_copies()?;
-        let mut unknown = Vec::new();
-        for name in found.union(&made) {
-            let path = self.dir.join(name);
-            let is_used = used.range(path.as_path()..).next().is_some_and(|used| used.starts_with(&path));
-            if is_used || self.drafts.lock().values().any(|(draft, _)| draft.starts_with(&path)) {
+        let drafts: BTreeSet<_> = self.drafts.lock().values().filter_map(|(path, _)| self.find_entry(path)).collect();
+        let mut deleted = Vec::new();
+        for name in names.difference(&drafts) {
+            if self.store.is_copy_used(name)? {
+                self.unknown.lock().remove(name);
                 continue;
             }
-            let proof = if made.contains(name) {
+            let proof = if self.store.has_made_copy(name)? {
                 Proof::Ended
             } else if name.ends_with(PREVIEWS_ENDING) {
                 Proof::Scratch
             } else {
-                unknown.push(name.clone());
+                self.unknown.lock().insert(name.clone());
                 continue;
             };
+            let path = self.dir.join(name);
             if path.symlink_metadata().is_ok() {
-                delete(&path, proof).and_then(|()| sync_folder_of(&path)).map_err(explain)?;
+                delete(&path, proof).map_err(explain)?;
             }
-            self.store.forget_copy(name)?;
+            deleted.push(name.clone());
         }
-        *self.unknown.lock() = unknown;
-        Ok(())
+        let Some(any) = deleted.first() else { return Ok(()) };
+        // The user may have deleted the folder of copies.
+        if self.dir.exists() {
+            sync_folder_of(&self.dir.join(any)).map_err(explain)?;
+        }
+        Ok(self.store.forget_copies(&deleted)?)
     }
 
-    /// Names the entries that the last deletion has left, because the database does not know them.
+    /// Does the same for all entries.
+    pub(super) fn delete_all_unused(&self) -> Result<(), NodeProblem> {
+        let mut names = list_names(&self.dir).map_err(|error| failed(&self.dir, &error))?;
+        names.extend(self.store.list_copies()?);
+        self.delete_unused(names)
+    }
+
+    /// Names the entries that deletions have left, because the database does not know them.
     pub(in crate::node) fn describe_unknown(&self) -> Option<UnknownCopies> {
-        let mut names = self.unknown.lock().clone();
+        let mut names = Vec::from_iter(self.unknown.lock().clone());
         // The user may have moved them away since.
         names.retain(|name| self.dir.join(name).symlink_metadata().is_ok());
         if names.is_empty() {
@@ -267,6 +297,42 @@ mod tests {
     #[cfg(unix)]
     use std::os::unix::fs::PermissionsExt;
 
+    use crate::{
+        formats::metadata::Metadata,
+        storage::{
+            content::Fingerprint,
+            store::{Publication, PublicationState},
+        },
+    };
+
+    fn describe(path: &Path) -> Publication {
+        Publication {
+            row: 0,
+            metadata: Metadata::file("notes".into(), [1; 32], 10),
+            path: path.to_owned(),
+            copy: None,
+            fingerprint: Fingerprint { len: 10, mtime_ns: 0 },
+            patch: None,
+            secret_key: [9; 32],
+            expiry_day: 20_000,
+            created: 1,
+            state: PublicationState::Published,
+            allow_weak: false,
+        }
+    }
+
+    #[test]
+    fn a_released_folder_stays_while_a_publication_has_it_as_its_source_or_its_earlier_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let copies = Copies::open(Store::open(dir.path()).unwrap()).unwrap();
+        let paths = [(); 3].map(|()| copies.choose_path("album").unwrap());
+        paths.iter().for_each(|path| fs::create_dir_all(path).unwrap());
+        let publication = Publication { copy: Some(paths[1].clone()), ..describe(&paths[0]) };
+        copies.store.put_publication(&publication, &[]).unwrap();
+        copies.delete_unused(copies.take_released()).unwrap();
+        assert_eq!(paths.map(|path| path.exists()), [true, true, false]);
+    }
+
     #[tokio::test]
     async fn a_copy_is_private_and_goes_when_nothing_needs_it() {
         let dir = tempfile::tempdir().unwrap();
@@ -276,12 +342,14 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"some notes");
         #[cfg(unix)]
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0);
-        copies.delete_ended(&[path.as_path()].into()).unwrap();
+        let row = copies.store.put_publication(&describe(&path), &[]).unwrap();
+        copies.delete_all_unused().unwrap();
         assert!(path.exists());
-        copies.delete_ended(&[].into()).unwrap();
+        copies.store.remove_publication(row).unwrap();
+        copies.delete_all_unused().unwrap();
         assert!(!path.exists());
         fs::remove_dir(dir.path().join("copies")).unwrap();
-        copies.delete_ended(&[].into()).unwrap();
+        copies.delete_all_unused().unwrap();
         copies.save(futures::stream::iter([Ok::<_, std::io::Error>("more")])).await.unwrap();
     }
 
@@ -295,7 +363,7 @@ mod tests {
         let path = open().save(futures::stream::iter([Ok::<_, std::io::Error>("notes")])).await.unwrap();
         fs::rename(&backup, &database).unwrap();
         let copies = open();
-        copies.delete_ended(&[].into()).unwrap();
+        copies.delete_all_unused().unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"notes");
         assert_eq!(copies.describe_unknown().unwrap().names, [path.file_name().unwrap().to_str().unwrap()]);
     }

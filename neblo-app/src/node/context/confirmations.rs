@@ -66,7 +66,7 @@ impl Context {
     fn find_revoked_name(&self, key: LeaseKey) -> String {
         let find_listed = || {
             let leases = self.catalogue.leases.read();
-            let row = leases.iter().find(|row| row.lease.id.key == key)?;
+            let row = leases.rows_with_key(key).next()?;
             Some(Metadata::decode(&row.hit.payload).ok()?.name)
         };
         let name = self.revoked_names.lock().get(&key).cloned();

@@ -167,7 +167,8 @@ impl Context {
     pub(in crate::node) async fn save_weak_answer(&self, agrees: bool) -> Result<(), NodeProblem> {
         let earlier = self.consents.borrow().find_yes().cloned().unwrap_or_default();
         let answer = if agrees { Answer::Yes(earlier.renew(&self.watcher.company())) } else { Answer::No };
-        let _alone = self.saving_consents.lock().await;
+        let mut last_saved = self.saved_consents.lock().await;
+        *last_saved = None;
         let changed = Consents { answer: answer.clone(), ..self.consents.borrow().clone() };
         let path = self.data.path().join(CONFIG_FILE);
         let save_setting = async { run_blocking(move || Ok(settings::save_allow_weak(&path, agrees)?)).await };
@@ -197,10 +198,14 @@ impl Context {
 
     /// A change counts only once it is saved.
     async fn change_consents(&self, change: impl FnOnce(&mut Consents) + Clone) -> Result<(), NodeProblem> {
-        let _alone = self.saving_consents.lock().await;
+        let mut last_saved = self.saved_consents.lock().await;
         let mut changed = self.consents.borrow().clone();
         change.clone()(&mut changed);
-        changed.save(self.store()).await?;
+        // Thousands of calls may give the same consent. None of them should wait for the database.
+        if last_saved.take().as_ref() != Some(&changed) {
+            changed.save(self.store()).await?;
+        }
+        *last_saved = Some(changed);
         self.consents.send_modify(change);
         Ok(())
     }

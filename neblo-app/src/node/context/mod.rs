@@ -65,7 +65,8 @@ pub(crate) struct Context {
     pub(super) disks: Disks,
     /// Among whom the user agrees to share in a small circle. It also wakes its receivers when members come or go.
     pub(super) consents: watch::Sender<Consents>,
-    saving_consents: tokio::sync::Mutex<()>,
+    /// What the database has, if that is known. Its lock is held while they change.
+    saved_consents: tokio::sync::Mutex<Option<Consents>>,
     /// Whether too few are online to hide this node. It counts so until the node is first ready.
     pub(super) has_too_few: watch::Sender<bool>,
     pub(super) catalogue: HomeCatalogue,
@@ -90,7 +91,7 @@ impl Context {
             watcher,
             disks,
             consents: watch::Sender::new(consents),
-            saving_consents: tokio::sync::Mutex::default(),
+            saved_consents: tokio::sync::Mutex::default(),
             has_too_few: watch::Sender::new(true),
             revoked_names: Mutex::default(),
             catalogue: HomeCatalogue::new(data.clock().clone()),

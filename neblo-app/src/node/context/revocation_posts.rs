@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -29,8 +28,6 @@ use crate::{
 };
 
 const REVOCATION_TOPIC: &str = "neblo revocations";
-/// The name of the revocations in the database.
-const SETTING: &str = "revocations for a batch";
 /// Pause after an attempt that has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Most keepers' streams that are open at once.
@@ -81,6 +78,11 @@ enum Post {
 }
 
 impl Queued {
+    /// Whether it has done its work. One for a batch stays until no lease can be left.
+    fn is_finished(&self, today: u32) -> bool {
+        self.is_held && (self.is_public || self.last_day.saturating_add(MAX_EXTENSION_DAYS) < today)
+    }
+
     /// `now` is in seconds since 1970.
     fn choose_post(&self, now: u64) -> Option<Post> {
         let lacks_keeper = !self.untold.is_empty();
@@ -94,17 +96,45 @@ impl Queued {
     }
 }
 
-/// This node's revocations, by their hex digits.
+/// A signed revocation, in a form that sorts by its version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Signed {
+    id: LeaseId,
+    /// Its encoding, in hex.
+    digits: String,
+}
+
+impl Signed {
+    fn of(row: &RevocationRow) -> Self {
+        Self { id: row.id, digits: hex::encode(row.encode()) }
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        hex::decode(&self.digits).unwrap_or_default()
+    }
+}
+
+type Queue = BTreeMap<Signed, Queued>;
+
+/// This node's revocations.
 #[derive(Debug, Default)]
 pub(super) struct BatchRevocations {
-    all: Mutex<BTreeMap<String, Queued>>,
-    /// Whether the last save has failed.
-    is_unsaved: AtomicBool,
+    all: Mutex<Queue>,
+    /// Those whose last change the database lacks. Take this lock second.
+    unsaved: Mutex<BTreeSet<Signed>>,
     changes: watch::Sender<()>,
 }
 
 fn decode(digits: &str) -> Option<RevocationRow> {
     RevocationRow::decode_unverified(&hex::decode(digits).ok()?)
+}
+
+/// Lists the revocations of whole versions under a key that wait for a batch.
+fn list_delayed(all: &Queue, key: LeaseKey) -> impl Iterator<Item = (&Signed, RevocationRow)> {
+    let first = Signed { id: LeaseId { key, serial: 0 }, digits: String::new() };
+    let under_key = all.range(first..).take_while(move |(signed, _)| signed.id.key == key);
+    let delayed = under_key.filter(|(_, queued)| !queued.is_public);
+    delayed.filter_map(|(signed, _)| Some((signed, decode(&signed.digits).filter(|row| row.is_for_whole_version())?)))
 }
 
 impl BatchRevocations {
@@ -116,7 +146,7 @@ impl BatchRevocations {
         self.changes.send_replace(());
     }
 
-    fn list_waiting(&self) -> Vec<(String, Queued)> {
+    fn list_waiting(&self) -> Vec<(Signed, Queued)> {
         let all = self.all.lock();
         all.iter()
             .filter(|(_, it)| !it.is_held || !it.untold.is_empty())
@@ -143,42 +173,52 @@ impl Context {
     }
 
     pub(in crate::node) async fn load_batch_revocations(&self) -> Result<(), StoreError> {
-        let load = |store: &Store| store.read_json_setting(SETTING, "what you have unpublished for a batch");
-        let all = self.store().run(load).await?.unwrap_or_default();
+        let (mut all, today) = (Queue::new(), self.today());
+        for (digits, state) in self.store().run(Store::list_posted_revocations).await? {
+            match decode(&digits).zip(serde_json::from_str::<Queued>(&state).ok()) {
+                Some((row, queued)) => _ = all.insert(Signed { id: row.id, digits }, queued),
+                None => tracing::warn!(target: "neblo", "cannot read something that you have unpublished for a batch"),
+            }
+        }
+        let finished = all.extract_if(.., |_, queued| queued.is_finished(today)).map(|(signed, _)| signed).collect();
+        *self.batch_revocations.unsaved.lock() = finished;
         *self.batch_revocations.all.lock() = all;
         Ok(())
     }
 
-    /// Changes the revocations, and saves them. They go out even if that fails. Blocks on the disk.
-    fn change_batch_revocations(
-        &self,
-        change: impl FnOnce(&mut BTreeMap<String, Queued>) -> bool,
-    ) -> Result<(), StoreError> {
-        let BatchRevocations { all, is_unsaved, changes } = &self.batch_revocations;
-        let (mut all, today) = (all.lock(), self.today());
-        if change(&mut all) {
+    /// Changes revocations, and saves those that `change` returns. They go out even if that fails. Blocks on the disk.
+    fn change_batch_revocations(&self, change: impl FnOnce(&mut Queue) -> Vec<Signed>) -> Result<(), StoreError> {
+        let BatchRevocations { all, unsaved, changes } = &self.batch_revocations;
+        let (mut all, mut unsaved, today) = (all.lock(), unsaved.lock(), self.today());
+        for signed in change(&mut all) {
+            if all.get(&signed).is_some_and(|queued| queued.is_finished(today)) {
+                all.remove(&signed);
+            }
+            unsaved.insert(signed);
             changes.send_replace(());
-        } else if !is_unsaved.load(Ordering::Relaxed) {
+        }
+        if unsaved.is_empty() {
             return Ok(());
         }
-        all.retain(|_, it| !it.is_held || !it.is_public && it.last_day.saturating_add(MAX_EXTENSION_DAYS) >= today);
-        let saved = self.store().set_setting(SETTING, &serde_json::to_string(&*all).unwrap_or_default());
-        is_unsaved.store(saved.is_err(), Ordering::Relaxed);
-        saved
+        let encode = |queued| serde_json::to_string(queued).unwrap_or_default();
+        let states: Vec<_> = unsaved.iter().map(|signed| (&*signed.digits, all.get(signed).map(encode))).collect();
+        self.store().save_posted_revocations(&states)?;
+        unsaved.clear();
+        Ok(())
     }
 
     /// Adds revocations. A public one takes the place of the same one for a batch.
     fn queue_revocations(&self, rows: Vec<(RevocationRow, Queued)>) -> Result<(), StoreError> {
         self.change_batch_revocations(|all| {
-            let mut has_changed = false;
+            let mut changed = Vec::new();
             for (row, queued) in rows {
-                let digits = hex::encode(row.encode());
-                if all.get(&digits).is_none_or(|known| queued.is_public && !known.is_public) {
-                    all.insert(digits, Queued { last_day: row.last_day, ..queued });
-                    has_changed = true;
+                let signed = Signed::of(&row);
+                if all.get(&signed).is_none_or(|known| queued.is_public && !known.is_public) {
+                    all.insert(signed.clone(), Queued { last_day: row.last_day, ..queued });
+                    changed.push(signed);
                 }
             }
-            has_changed
+            changed
         })
     }
 
@@ -202,25 +242,30 @@ impl Context {
 
     pub(super) fn list_unposted_revocations(&self) -> Vec<LeaseId> {
         let all = self.batch_revocations.all.lock();
-        all.iter().filter(|(_, queued)| queued.is_public).filter_map(|(digits, _)| Some(decode(digits)?.id)).collect()
+        all.iter().filter(|(_, queued)| queued.is_public).map(|(signed, _)| signed.id).collect()
     }
 
     /// Lists the waiting revocations of whole versions under some keys.
-    pub(in crate::node) fn list_batch_revocations(&self, is_meant: impl Fn(LeaseKey) -> bool) -> Vec<RevocationRow> {
+    pub(in crate::node) fn list_batch_revocations(
+        &self,
+        keys: impl IntoIterator<Item = LeaseKey>,
+    ) -> Vec<RevocationRow> {
         let all = self.batch_revocations.all.lock();
-        let waiting = all.iter().filter(|(_, queued)| !queued.is_public).filter_map(|(digits, _)| decode(digits));
-        waiting.filter(|row| is_meant(row.id.key) && row.is_for_whole_version()).collect()
+        keys.into_iter().flat_map(|key| list_delayed(&all, key)).map(|(_, row)| row).collect()
     }
 
     /// Takes revocations of whole versions out of the batch, once they are saved as public ones. Blocks on the disk.
     pub(super) fn forget_batch_revocations(&self, rows: &[RevocationRow]) -> Result<(), StoreError> {
         let ids: BTreeSet<_> = rows.iter().filter(|row| row.is_for_whole_version()).map(|row| row.id).collect();
-        let is_replaced =
-            |digits: &str| decode(digits).is_some_and(|row| row.is_for_whole_version() && ids.contains(&row.id));
         self.change_batch_revocations(|all| {
-            let before = all.len();
-            all.retain(|digits, queued| queued.is_public || !is_replaced(digits));
-            all.len() < before
+            let mut replaced = Vec::new();
+            for id in ids {
+                replaced.extend(list_delayed(all, id.key).filter(|(_, row)| row.id == id).map(|(it, _)| it.clone()));
+            }
+            for signed in &replaced {
+                all.remove(signed);
+            }
+            replaced
         })
     }
 
@@ -240,7 +285,7 @@ impl Context {
         let mut waiting = self.batch_revocations.list_waiting();
         // A keeper that never returns must not stay in the status for a year.
         waiting.retain(|(_, queued)| !queued.is_held || queued.last_day >= self.today());
-        waiting.into_iter().filter_map(|(digits, queued)| Some((decode(&digits)?.id.key, explain(queued)))).collect()
+        waiting.into_iter().map(|(signed, queued)| (signed.id.key, explain(queued))).collect()
     }
 
     fn must_wait_for_people(&self, queued: &Queued) -> bool {
@@ -255,11 +300,13 @@ impl Context {
     /// Lets the revocations for a batch wait for four people.
     pub(in crate::node) async fn withdraw_consent_of_revocations(self: &Arc<Self>) -> Result<(), StoreError> {
         let node = self.clone();
-        let withdraw = |all: &mut BTreeMap<_, Queued>| {
-            let weak: Vec<_> = all.values_mut().filter(|queued| queued.allow_weak && !queued.is_public).collect();
-            let has_any = !weak.is_empty();
-            weak.into_iter().for_each(|queued| queued.allow_weak = false);
-            has_any
+        let withdraw = |all: &mut Queue| {
+            let mut changed = Vec::new();
+            for (signed, queued) in all.iter_mut().filter(|(_, queued)| queued.allow_weak && !queued.is_public) {
+                queued.allow_weak = false;
+                changed.push(signed.clone());
+            }
+            changed
         };
         self.store().run(move |_| node.change_batch_revocations(withdraw)).await
     }
@@ -290,13 +337,13 @@ impl Context {
         loop {
             let mut due = self.batch_revocations.list_waiting();
             due.retain(|(_, queued)| !queued.untold.is_empty() && (is_retry_due || !queued.was_tried));
-            let tell = |(digits, queued)| self.tell_keepers(digits, queued);
+            let tell = |(signed, queued)| self.tell_keepers(signed, queued);
             stream::iter(due).for_each_concurrent(MAX_TELLING, tell).await;
             if *self.attendance.borrow() == Attendance::Removed {
                 // No holder takes its posts any more.
                 let waiting = self.batch_revocations.list_waiting();
-                let keys: BTreeSet<_> = waiting.iter().filter_map(|(digits, _)| Some(decode(digits)?.id.key)).collect();
-                let rows = self.list_batch_revocations(|key| keys.contains(&key));
+                let keys: BTreeSet<_> = waiting.iter().map(|(signed, _)| signed.id.key).collect();
+                let rows = self.list_batch_revocations(keys);
                 self.save_unattended(move |node| node.revoke(rows, true)).await;
             }
             let is_idle = self.batch_revocations.list_waiting().is_empty();
@@ -315,7 +362,7 @@ impl Context {
             let waiting = self.batch_revocations.list_waiting();
             let due = waiting.into_iter().filter(|(_, queued)| queued.choose_post(self.now()) == Some(post));
             // One that waits for four people must not hold up one that has consent.
-            let Some((digits, queued)) = due.min_by_key(|(_, queued)| self.must_wait_for_people(queued)) else {
+            let Some((signed, queued)) = due.min_by_key(|(_, queued)| self.must_wait_for_people(queued)) else {
                 let _is_stopping = changes.changed().await;
                 continue;
             };
@@ -329,7 +376,7 @@ impl Context {
                 }
                 continue;
             }
-            let posted = self.post_revocation(&hex::decode(&digits).unwrap_or_default(), &queued, post).await;
+            let posted = self.post_revocation(&signed.to_bytes(), &queued, post).await;
             let failure = posted.clone().err();
             let record = move |queued: &mut Queued| {
                 queued.is_held |= failure.is_none();
@@ -339,7 +386,7 @@ impl Context {
                 }
                 queued.failure = failure;
             };
-            self.update_queued(digits, queued.is_public, record).await;
+            self.update_queued(signed, queued.is_public, record).await;
             if let Err(failure) = posted {
                 tracing::debug!(target: "neblo", %failure, "cannot post a revocation yet");
                 self.clock().sleep(RETRY_PAUSE).await;
@@ -350,17 +397,17 @@ impl Context {
     /// Changes a revocation, unless the user has made it public meanwhile.
     async fn update_queued(
         self: &Arc<Self>,
-        digits: String,
+        signed: Signed,
         is_public: bool,
         change: impl FnOnce(&mut Queued) + Send + 'static,
     ) {
-        let update = move |all: &mut BTreeMap<_, Queued>| {
-            let Some(queued) = all.get_mut(&digits).filter(|queued| queued.is_public == is_public) else {
-                return false;
+        let update = move |all: &mut Queue| {
+            let Some(queued) = all.get_mut(&signed).filter(|queued| queued.is_public == is_public) else {
+                return Vec::new();
             };
             let before = queued.clone();
             change(queued);
-            *queued != before
+            if *queued == before { Vec::new() } else { vec![signed] }
         };
         self.save_unattended(move |node| node.change_batch_revocations(update)).await;
     }
@@ -379,11 +426,11 @@ impl Context {
     }
 
     /// Gives a revocation to those keepers with a hidden copy that are here.
-    async fn tell_keepers(self: &Arc<Self>, digits: String, queued: Queued) {
+    async fn tell_keepers(self: &Arc<Self>, signed: Signed, queued: Queued) {
         if self.must_wait_for_people(&queued) {
             return;
         }
-        let (row, present) = (hex::decode(&digits).unwrap_or_default(), self.keepers.borrow().present.clone());
+        let (row, present) = (signed.to_bytes(), self.keepers.borrow().present.clone());
         let untold: Vec<PeerId> = present.into_iter().filter(|it| queued.untold.contains(&it.to_base58())).collect();
         let (mut told, mut failure) = (BTreeSet::new(), None);
         for keeper in untold {
@@ -406,7 +453,7 @@ impl Context {
             now.untold.retain(|keeper| !told.contains(keeper));
             (now.was_tried, now.failure) = (true, failure);
         };
-        self.update_queued(digits, queued.is_public, record).await;
+        self.update_queued(signed, queued.is_public, record).await;
     }
 }
 
@@ -434,11 +481,11 @@ mod tests {
             let context = &node.service().node;
             for allow_weak in [false, true] {
                 let row = RevocationRow::sign([1; 32], allow_weak.into(), context.today(), true);
-                let digits = hex::encode(row.encode());
+                let signed = Signed::of(&row);
                 let queued = Queued { allow_weak, untold: ["keeper".to_owned()].into(), ..Queued::default() };
                 context.queue_revocations(vec![(row, queued.clone())]).unwrap();
-                context.tell_keepers(digits.clone(), queued).await;
-                assert_eq!(context.batch_revocations.all.lock()[&digits].was_tried, allow_weak);
+                context.tell_keepers(signed.clone(), queued).await;
+                assert_eq!(context.batch_revocations.all.lock()[&signed].was_tried, allow_weak);
             }
         });
     }

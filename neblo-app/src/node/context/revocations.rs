@@ -22,7 +22,7 @@ use crate::{
 const LISTED_FOR: Duration = Duration::from_secs(20);
 /// Longest pause before a member passes one on. It is random, so that usually one member does.
 const MOST_PAUSE: Duration = Duration::from_secs(1);
-/// Time that `unpublish` waits for a leader.
+/// Time that `unpublish` waits for a leader to take the next one.
 const HELD_WITHIN: Duration = Duration::from_secs(8);
 /// Time in which the revocations of one command gather.
 const GATHER_FOR: Duration = Duration::from_millis(20);
@@ -46,6 +46,11 @@ pub(super) struct RevocationOffers {
 }
 
 impl RevocationOffers {
+    /// Whether a leader takes revocations, but this node has no room to announce more.
+    fn is_full(&self) -> bool {
+        self.offers.len() >= MAX_ANNOUNCED && self.offers.values().any(|(_, listed_until)| listed_until.is_some())
+    }
+
     fn list_undelivered(&mut self) -> BTreeSet<LeaseId> {
         let is_held = |id: &RowId| self.offers.get(id).is_some_and(|(offer, _)| offer.state() == OfferState::Held);
         self.undelivered.retain(|id, _| !is_held(id));
@@ -209,20 +214,36 @@ impl Context {
         }
     }
 
-    /// Waits a while until a leader holds this node's revocations, because its user may close the computer next. Returns the versions
+    /// Waits while this node's present revocations reach a leader, because its user may close the computer next. Returns the versions
     /// whose revocations have reached nobody, or still lack the post that reaches a hidden copy.
     pub(in crate::node) async fn wait_until_revoked(&self) -> BTreeSet<LeaseId> {
         let clock = self.clock();
-        let deadline = clock.now() + HELD_WITHIN;
         let mut progress = self.watch_revocations();
-        loop {
-            let mut undelivered = self.revocations.lock().list_undelivered();
-            undelivered.extend(self.list_unposted_revocations());
-            if undelivered.is_empty() || clock.now() >= deadline {
-                return undelivered;
+        let mut awaited = self.list_unsent_revocations();
+        let (mut moved_at, mut patience) = (clock.now(), HELD_WITHIN);
+        while !awaited.is_empty() {
+            // They may wait for room, until earlier ones have been listed for long enough.
+            if self.revocations.lock().is_full() {
+                patience = LISTED_FOR + HELD_WITHIN;
+            }
+            let deadline = moved_at + patience;
+            if clock.now() >= deadline {
+                break;
             }
             let _is_late = clock.timeout_at(deadline, progress.wait_for_change()).await;
+            let (before, unsent) = (awaited.len(), self.list_unsent_revocations());
+            awaited.retain(|id| unsent.contains(id));
+            if awaited.len() < before {
+                moved_at = clock.now();
+            }
         }
+        awaited
+    }
+
+    fn list_unsent_revocations(&self) -> BTreeSet<LeaseId> {
+        let mut unsent = self.list_undelivered_revocations();
+        unsent.extend(self.list_unposted_revocations());
+        unsent
     }
 
     /// Announces this node's new revocations, and those of listed copies, unless somebody else does. Returns when the next has been

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::{
+    executor::Scope,
     ledger::{Doubt, Event, Finding, Record, SourceState, Version},
     losses::Fate,
     scan::Scan,
@@ -131,7 +132,9 @@ impl Publications {
     }
 
     async fn check_to_its_end(&self, row: PublicationRow) -> Duration {
-        let Ok(Some(record)) = self.executor.run(move |turn| turn.read(row)).await else { return Duration::ZERO };
+        let Ok(Some(record)) = self.executor.run(Scope::Row(row), move |turn| turn.read(row)).await else {
+            return Duration::ZERO;
+        };
         let edition = record.edition;
         let (finding, took) = self.examine(record).await.unwrap_or_else(|problem| {
             tracing::warn!(target: "neblo", %problem, "cannot check a published source");

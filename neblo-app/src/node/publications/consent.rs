@@ -1,6 +1,6 @@
 //! Takes back the consent to weak anonymity that publications have from their commands.
 
-use super::{executor::Slot, ledger::Event};
+use super::{ledger::Event, table::Slot};
 use crate::{node::publications::Publications, problem::NodeProblem};
 
 fn has_consent(slot: &Slot) -> bool {
@@ -20,9 +20,6 @@ impl Publications {
     /// Lets their new versions, edits and renewals wait for four people.
     pub(in crate::node) async fn withdraw_consent(&self) -> Result<(), NodeProblem> {
         let rows = self.executor.select(|slot| has_consent(slot).then_some(slot.record.version.publication.row));
-        let withdrawing = self
-            .executor
-            .run(move |turn| rows.into_iter().try_for_each(|row| turn.apply(row, Event::ConsentWithdrawn).map(drop)));
-        withdrawing.await
+        self.executor.apply_to_each(rows, || Event::ConsentWithdrawn).await
     }
 }

@@ -10,6 +10,7 @@ use libp2p::PeerId;
 use neblo_behaviour::Failure;
 use neblo_behaviour::internal::AnonymousStream;
 use rand::seq::SliceRandom;
+use tokio::sync::OwnedMutexGuard;
 
 use super::ledger::{Event, Lessor, Record, Version};
 use crate::{
@@ -22,10 +23,14 @@ use crate::{
 
 /// A stream that lasts this long has carried data. The node gives up after `MAX_SHORT_STREAMS` shorter ones in a row.
 const LONG_STREAM: Duration = Duration::from_secs(30);
-const MAX_SHORT_STREAMS: u32 = 8;
+const MAX_SHORT_STREAMS: u32 = 9;
 /// Pause before the next stream, and between looks for a keeper. Members hear of a keeper some seconds after they have joined.
 const STREAM_PAUSE: Duration = Duration::from_millis(500);
+/// The same before the second stream. That usually only asks whether the keeper has all.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const KEEPER_LOOKS: u32 = 10;
+/// Most deposits at once. A keeper takes four, and closes further streams.
+pub(super) const MAX_DEPOSITS: usize = 3;
 
 /// The keeper that has a whole copy, its lease, and its batch.
 type Deposited = (PeerId, Lease, Option<u64>);
@@ -67,7 +72,24 @@ impl Publications {
 
     /// Deposits a publication or renews its lease, and returns once a keeper has it whole.
     pub(super) async fn deposit(&self, row: PublicationRow) -> Result<(), NodeProblem> {
-        let _one_at_a_time = self.sources.paths.lock(format!("\0{row}").as_ref()).await;
+        let _one_at_a_time = self.lock_deposits(row).await;
+        self.run_deposit(row).await
+    }
+
+    /// Does the same for the ledger, unless another deposit has ended since that asked for one.
+    pub(super) async fn deposit_if_awaited(&self, row: PublicationRow) {
+        let _one_at_a_time = self.lock_deposits(row).await;
+        if self.executor.inspect(row, |slot| slot.record.awaits_deposit()) == Some(true) {
+            let _the_ledger_has_it = self.run_deposit(row).await;
+        }
+    }
+
+    async fn lock_deposits(&self, row: PublicationRow) -> OwnedMutexGuard<()> {
+        self.sources.paths.lock(format!("\0{row}").as_ref()).await
+    }
+
+    async fn run_deposit(&self, row: PublicationRow) -> Result<(), NodeProblem> {
+        let _permit = self.permits.depositing.acquire().await;
         let (clock, mut short_streams) = (self.node.clock(), 0u32);
         let mut first_relay = None;
         let result = loop {
@@ -75,6 +97,7 @@ impl Publications {
             let tried = self.try_deposit(row, &mut first_relay).await;
             short_streams = if clock.elapsed(began) < LONG_STREAM { short_streams.saturating_add(1) } else { 0 };
             match tried {
+                Ok(Err(_)) if short_streams == 1 => clock.sleep(FIRST_PAUSE).await,
                 Ok(Err(_)) if short_streams < MAX_SHORT_STREAMS => clock.sleep(STREAM_PAUSE).await,
                 result => break result.flatten(),
             }
@@ -94,7 +117,7 @@ impl Publications {
         let is_wanted = |record: &Record| record.may_show_news() && record.version.choices.is_later;
         let read = || self.executor.inspect(row, |slot| slot.record.clone()).filter(is_wanted).ok_or_else(stopped);
         let keeper = self.find_holding_keeper(read()?.version.lessor.as_ref(), *first_relay).await?;
-        self.executor.run(move |turn| turn.apply(row, Event::DepositBegan(keeper))).await?;
+        self.executor.apply(row, Event::DepositBegan(keeper)).await?;
         let Version { publication, lessor, .. } = read()?.version;
         let lease = lessor.and_then(|lessor| lessor.sign(&publication.metadata)).ok_or_else(stopped)?;
         let payload = publication.metadata.encode().ok().and_then(|plain| lease.add_to(&plain));

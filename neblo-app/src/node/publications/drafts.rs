@@ -47,7 +47,7 @@ impl Publications {
         check_name(name).map_err(|error| NodeProblem::usage(format!("invalid name: {error}")).advise("rename it"))?;
         let now = self.node.clock().now();
         if self.contents.copies.end_old_drafts(now) {
-            self.contents.remove_unused().await;
+            self.contents.remove_released().await;
         }
         let (contents, name) = (self.contents.clone(), name.to_owned());
         run_blocking(move || contents.copies.begin_draft(&name, now)).await
@@ -141,7 +141,7 @@ impl Publications {
     /// Ends a draft. Its files are deleted unless they are published.
     pub(crate) async fn discard_draft(&self, draft: u32) {
         self.contents.copies.end_draft(draft);
-        self.contents.remove_unused().await;
+        self.contents.remove_released().await;
     }
 }
 

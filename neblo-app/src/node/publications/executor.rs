@@ -1,21 +1,24 @@
 //! Holds the records, and carries out the ledger's actions. Nothing else announces a publication, or saves its record.
 //!
-//! Changes take turns. A turn uses only the database, so a slow drive with a source delays no other publication.
+//! Changes of one publication take turns. Those of different ones run side by side, so that their saves share a sync. A turn uses only the
+//! data directory, so a slow drive with a source delays no other publication.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
+use futures::{StreamExt, stream};
 use neblo_behaviour::Failure;
 use neblo_behaviour::internal::{Announcement, HandleExt, Offer, OfferState, PublicationId};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rand::RngExt;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
 use super::rows::{encode_rows, list_secret_keys};
+use super::table::{Key, OfferedRows, Slot, Table};
 use crate::{
-    formats::metadata::lease::LeaseKey,
+    formats::metadata::{Metadata, lease::LeaseKey},
     node::{context::Context, failure::explain, run_blocking},
     problem::NodeProblem,
     storage::store::{Entry, MAX_PUBLICATIONS, Publication, PublicationRow, PublicationState, StoreError, Withdrawal},
@@ -27,47 +30,35 @@ pub(super) type StreamEnd = watch::Receiver<Option<Status>>;
 pub(super) type Jobs = mpsc::Receiver<(PublicationRow, Job)>;
 /// Allows 16 jobs for each publication. Further ones are dropped, and come again after a restart.
 const MAX_JOBS: usize = 16 * MAX_PUBLICATIONS;
-
-/// The rows of one publication. Dropping this withdraws them.
-pub(super) struct OfferedRows {
-    key: [u8; 32],
-    /// The row that streams lead to.
-    pub(super) offer: Offer,
-    /// The rows that list a folder's files.
-    pub(super) lists: Vec<Offer>,
-    /// Number of files in them.
-    pub(super) listed_files: usize,
-}
+/// Most turns at once for work on many publications. So many saves then share one sync.
+pub(super) const MAX_TURNS: usize = 32;
 
 /// The key of a new version that is announced, but not saved. If this is dropped before the save, the node withdraws its rows.
 pub(super) type NewKey = Arc<[u8; 32]>;
 
-/// A record, with what the node holds for it.
-pub(super) struct Slot {
-    pub(super) record: Record,
-    /// While it changes its key, it has two.
-    pub(super) offers: Vec<OfferedRows>,
-    pub(super) stream_end: watch::Sender<Option<Status>>,
+/// The records that a turn may change.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Scope {
+    All,
+    /// One publication.
+    Row(PublicationRow),
+    /// The publications with one root and one name. It has the number of their lock.
+    Content(u8),
 }
 
-impl Slot {
-    /// Returns the state of its best offer.
-    pub(super) fn state(&self) -> OfferState {
-        let states = self.offers.iter().map(|rows| rows.offer.state());
-        states.max_by_key(|state| *state == OfferState::Held).unwrap_or(OfferState::Announcing)
+impl Scope {
+    pub(super) fn of(metadata: &Metadata) -> Self {
+        let [stripe, ..] = *blake3::keyed_hash(&metadata.root, metadata.name.as_bytes()).as_bytes();
+        Self::Content(stripe)
     }
-}
-
-#[derive(Default)]
-struct Table {
-    slots: BTreeMap<PublicationRow, Slot>,
-    rows: BTreeMap<PublicationId, PublicationRow>,
 }
 
 pub(super) struct Executor {
     node: Arc<Context>,
-    /// Take the locks in this order, and that of the leases last. Only the first is held while the database works.
-    turn: Mutex<()>,
+    /// Take the locks in this order, and that of the leases last. Only the first two are held while the database works.
+    all_turns: RwLock<()>,
+    /// One for each [`Scope::Content`].
+    turns: [Mutex<()>; 256],
     table: Mutex<Table>,
     new_keys: Mutex<Vec<Weak<[u8; 32]>>>,
     jobs: mpsc::Sender<(PublicationRow, Job)>,
@@ -75,6 +66,9 @@ pub(super) struct Executor {
     pub(super) has_withdrawals: Notify,
     /// Counts the sources that have changed since the last warning, and those that are gone.
     pub(super) warnings: [AtomicUsize; 2],
+    /// Counts the records that searches have read.
+    #[cfg(test)]
+    pub(super) records_read: AtomicUsize,
 }
 
 impl std::fmt::Debug for Executor {
@@ -85,41 +79,100 @@ impl std::fmt::Debug for Executor {
 
 impl Executor {
     pub(super) fn new(node: Arc<Context>) -> (Self, Jobs) {
-        let ((jobs, queue), (turn, table, new_keys, needs_round, has_withdrawals, warnings)) =
-            (mpsc::channel(MAX_JOBS), Default::default());
-        (Self { node, turn, table, new_keys, jobs, needs_round, has_withdrawals, warnings }, queue)
+        let (jobs, queue) = mpsc::channel(MAX_JOBS);
+        let executor = Self {
+            node,
+            all_turns: RwLock::default(),
+            turns: std::array::from_fn(|_| Mutex::default()),
+            table: Mutex::default(),
+            new_keys: Mutex::default(),
+            jobs,
+            needs_round: Notify::new(),
+            has_withdrawals: Notify::new(),
+            warnings: Default::default(),
+            #[cfg(test)]
+            records_read: AtomicUsize::new(0),
+        };
+        (executor, queue)
     }
 
     pub(super) fn inspect<T>(&self, row: PublicationRow, read: impl FnOnce(&Slot) -> T) -> Option<T> {
-        self.table.lock().slots.get(&row).map(read)
+        self.table.lock().get(row).map(read)
     }
 
+    /// Reads all records. Work on one publication uses [`select_by`](Self::select_by).
     pub(super) fn select<T>(&self, read: impl FnMut(&Slot) -> Option<T>) -> Vec<T> {
-        self.table.lock().slots.values().filter_map(read).collect()
+        self.table.lock().iter().inspect(|_| self.count_read()).filter_map(read).collect()
+    }
+
+    /// Reads the records that have any of these keys.
+    pub(super) fn select_by<T>(&self, keys: &[Key], read: impl FnMut(&Slot) -> Option<T>) -> Vec<T> {
+        let table = self.table.lock();
+        keys.iter().flat_map(|key| table.find(key)).inspect(|_| self.count_read()).filter_map(read).collect()
+    }
+
+    /// Returns the first version with this key.
+    pub(super) fn find_version(&self, key: &Key) -> Option<Version> {
+        self.table.lock().find(key).next().map(|slot| slot.record.version.clone())
+    }
+
+    fn count_read(&self) {
+        #[cfg(test)]
+        self.records_read.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Finds the database row of an announced publication.
     pub(super) fn find_row(&self, id: &PublicationId) -> Option<PublicationRow> {
-        self.table.lock().rows.get(id).copied()
+        self.table.lock().find_announced(id)
     }
 
     /// Takes a turn. Blocks on the database.
-    pub(super) fn take_turn<T>(&self, work: impl FnOnce(&Turn<'_>) -> T) -> T {
-        let _turn = self.turn.lock();
-        work(&Turn(self))
+    pub(super) fn take_turn<T>(&self, scope: Scope, work: impl FnOnce(&Turn<'_>) -> T) -> T {
+        match scope {
+            Scope::All => {
+                let _alone = self.all_turns.write();
+                work(&Turn(self))
+            }
+            Scope::Row(row) => {
+                // A row keeps its root and its name, but only its record tells them.
+                let scope = self.inspect(row, |slot| Scope::of(&slot.record.version.publication.metadata));
+                self.take_turn(scope.unwrap_or(Scope::All), work)
+            }
+            Scope::Content(stripe) => {
+                let _beside_others = self.all_turns.read();
+                let _turn = self.turns[usize::from(stripe)].lock();
+                work(&Turn(self))
+            }
+        }
     }
 
     pub(super) async fn run<T: Send + 'static>(
         self: &Arc<Self>,
+        scope: Scope,
         work: impl FnOnce(&Turn<'_>) -> Result<T, NodeProblem> + Send + 'static,
     ) -> Result<T, NodeProblem> {
         let executor = self.clone();
-        run_blocking(move || executor.take_turn(work)).await
+        run_blocking(move || executor.take_turn(scope, work)).await
+    }
+
+    /// Applies an event in a turn of its own. Fails if the database refuses the change.
+    pub(super) async fn apply(self: &Arc<Self>, row: PublicationRow, event: Event) -> Result<(), NodeProblem> {
+        self.run(Scope::Row(row), move |turn| turn.apply(row, event).map(drop)).await
+    }
+
+    /// Does the same for many rows, side by side. It tries all, and returns the first failure.
+    pub(super) async fn apply_to_each(
+        self: &Arc<Self>,
+        rows: Vec<PublicationRow>,
+        event: impl Fn() -> Event,
+    ) -> Result<(), NodeProblem> {
+        let applying = stream::iter(rows).map(|row| self.apply(row, event())).buffer_unordered(MAX_TURNS);
+        applying.collect::<Vec<_>>().await.into_iter().collect()
     }
 
     /// Applies an event that no user waits for. A change that the database refuses is saved with a later one.
     pub(super) async fn report(self: &Arc<Self>, row: PublicationRow, event: Event) {
-        if let Err(problem) = self.run(move |turn| turn.apply(row, event)).await {
+        if let Err(problem) = self.apply(row, event).await {
             tracing::warn!(target: "neblo", %problem, "cannot save the state of a publication");
         }
     }
@@ -186,7 +239,7 @@ impl Executor {
     }
 }
 
-/// The right to change records.
+/// The right to change the records of one [`Scope`].
 pub(super) struct Turn<'a>(&'a Executor);
 
 impl Turn<'_> {
@@ -201,7 +254,9 @@ impl Turn<'_> {
         if version.is_unreadable && self.0.inspect(row, |slot| slot.record.version.is_unreadable) != Some(true) {
             tracing::warn!(target: "neblo", "a publication is held back, because its saved choices cannot be read");
         }
-        self.0.table.lock().slots.entry(row).or_insert_with(|| self.0.create_slot(version.clone()));
+        if self.0.inspect(row, |_| ()).is_none() {
+            self.0.table.lock().insert(row, self.0.create_slot(version.clone()));
+        }
         let _is_saved_later = self.carry_out(row, Event::Read(Box::new(version)));
         Ok(self.0.inspect(row, |slot| slot.record.clone()))
     }
@@ -226,12 +281,12 @@ impl Turn<'_> {
         self.node().store().add_withdrawals(publication, &list_secret_keys(publication, files))
     }
 
-    /// Lists the rows to withdraw. Those under a new key stay while it is announced.
+    /// Lists the rows to withdraw. Those under a new key stay while it is announced. It needs [`Scope::All`].
     pub(super) fn list_withdrawals(&self, today: u32) -> Result<Vec<Withdrawal>, NodeProblem> {
         let mut withdrawals = self.node().store().withdrawals(today)?;
         let mut announced: BTreeSet<_> =
             self.0.new_keys.lock().iter().filter_map(|key| Some(*key.upgrade()?)).collect();
-        announced.extend(self.0.table.lock().slots.values().flat_map(|slot| &slot.offers).map(|rows| rows.key));
+        announced.extend(self.0.table.lock().iter().flat_map(|slot| &slot.offers).map(|rows| rows.key));
         withdrawals.retain(|withdrawal| !announced.contains(&withdrawal.owner));
         Ok(withdrawals)
     }
@@ -259,10 +314,9 @@ impl Turn<'_> {
     /// Adds a new version, which the database has under this row. The streams to one with the same content go on.
     pub(super) fn insert(&self, row: PublicationRow, mut slot: Slot) -> Result<(), NodeProblem> {
         let mut table = self.0.table.lock();
-        table.rows.extend(slot.offers.iter().map(|rows| (rows.offer.id(), row)));
         slot.record.version.publication.row = row;
-        slot.stream_end = table.slots.remove(&row).map_or(slot.stream_end, |before| before.stream_end);
-        table.slots.insert(row, slot);
+        slot.stream_end = table.remove(row).map_or(slot.stream_end, |before| before.stream_end);
+        table.insert(row, slot);
         drop(table);
         self.0.needs_round.notify_one();
         self.read(row).map(drop)
@@ -272,7 +326,7 @@ impl Turn<'_> {
     pub(super) fn remove(&self, row: PublicationRow, ending: Option<Ending>) -> Result<(), NodeProblem> {
         self.apply(row, Event::Ended(ending))?;
         self.node().store().remove_publication(row)?;
-        self.0.table.lock().slots.remove(&row).map(|slot| slot.stream_end.send_replace(Some(Status::NotOffered)));
+        self.0.table.lock().remove(row).map(|slot| slot.stream_end.send_replace(Some(Status::NotOffered)));
         Ok(())
     }
 
@@ -303,6 +357,19 @@ impl Turn<'_> {
         }
     }
 
+    /// Passes an event to the ledger. `None` if the row has no record.
+    fn decide(&self, row: PublicationRow, event: Event) -> Option<Vec<Action>> {
+        let mut table = self.0.table.lock();
+        let slot = table.get_mut(row)?;
+        if !matches!(&event, Event::Read(saved) if !slot.record.version.has_keys_of(saved)) {
+            return Some(self.0.decide(&mut slot.record, event));
+        }
+        let mut slot = table.remove(row)?;
+        let actions = self.0.decide(&mut slot.record, event);
+        table.insert(row, slot);
+        Some(actions)
+    }
+
     fn carry_out(&self, row: PublicationRow, event: Event) -> Result<Vec<Predecessor>, NodeProblem> {
         let executor = self.0;
         let store = self.node().store();
@@ -311,40 +378,32 @@ impl Turn<'_> {
         // The other actions go on after a failure, because a full disk must not keep something online.
         let mut undone = Ok(());
         let mut failure = None;
-        let change = |change: &mut dyn FnMut(&mut Slot, &mut BTreeMap<_, _>)| {
-            let Table { slots, rows } = &mut *executor.table.lock();
-            slots.get_mut(&row).into_iter().for_each(|slot| change(slot, rows));
-        };
-        let actions = executor.table.lock().slots.get_mut(&row).map(|slot| executor.decide(&mut slot.record, event));
-        for action in actions.unwrap_or_default() {
+        let change =
+            |change: &mut dyn FnMut(&mut Slot)| executor.table.lock().get_mut(row).into_iter().for_each(change);
+        for action in self.decide(row, event).unwrap_or_default() {
             match action {
                 Action::Save(version) => {
                     let Version { publication, choices, lessor, .. } = *version;
                     saved = store.update_publication(&publication, &choices.encode(), lessor.map(|it| it.encode()));
-                    change(&mut |slot, _| slot.record.is_unsaved = saved.is_err());
+                    change(&mut |slot| slot.record.is_unsaved = saved.is_err());
                 }
-                Action::Announce(announced, lessor) => {
-                    let announcing = self.announce(row, &announced, lessor.as_deref());
-                    let mut offered = announcing.map_err(|cause| failure = Some(cause)).ok();
-                    change(&mut |slot, rows| {
-                        slot.offers.extend(offered.take().inspect(|it| _ = rows.insert(it.offer.id(), row)))
-                    });
-                }
-                Action::DropOffers { except } => change(&mut |slot, rows| {
-                    for dropped in slot.offers.extract_if(.., |it| Some(it.key) != except) {
-                        rows.remove(&dropped.offer.id());
-                        if self.node().is_long_away() {
-                            // The clock may only have jumped. The rows are still listed then, and the node takes them over.
-                            dropped.lists.iter().chain([&dropped.offer]).for_each(Offer::linger);
-                        }
+                Action::Announce(announced, lessor) => match self.announce(row, &announced, lessor.as_deref()) {
+                    Ok(offered) => executor.table.lock().add_offer(row, offered),
+                    Err(cause) => failure = Some(cause),
+                },
+                Action::DropOffers { except } => {
+                    let dropped = executor.table.lock().take_offers(row, except);
+                    if self.node().is_long_away() {
+                        // The clock may only have jumped. The rows are still listed then, and the node takes them over.
+                        dropped.iter().flat_map(|rows| rows.lists.iter().chain([&rows.offer])).for_each(Offer::linger);
                     }
-                }),
+                }
                 Action::SaveWithdrawal(ended) => {
                     undone = undone.and(self.save_withdrawals(&ended, &store.entries(row).unwrap_or_default()));
                     executor.has_withdrawals.notify_one();
                 }
                 Action::RevokeNow(urgent) => {
-                    let rows = urgent.list_rows(&self.node().list_batch_revocations(|key| urgent.hastens(key)));
+                    let rows = urgent.list_rows(&self.node().list_batch_revocations(urgent.find_hastened_key()));
                     if urgent.needs_post {
                         undone = undone.and(self.node().post_unlisted_revocations(&rows));
                     }
@@ -359,7 +418,7 @@ impl Turn<'_> {
                 }
                 Action::PassOn(versions) => inherited = versions,
                 Action::EndStreams(why) => {
-                    change(&mut |slot, _| _ = std::mem::take(&mut slot.stream_end).send_replace(Some(why)))
+                    change(&mut |slot| _ = std::mem::take(&mut slot.stream_end).send_replace(Some(why)))
                 }
                 Action::Warn { is_gone } => {
                     let [changed, gone] = &executor.warnings;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Publications, ledger::Version, losses::FileState, scan::Scan, versions::Versions};
+use super::{Publications, ledger::Version, losses::FileState, scan::Scan, table::Key, versions::Versions};
 use crate::{
     formats::codes::link::Kind,
     model::{AlbumReplacement, PublishRequest},
@@ -22,7 +22,7 @@ impl Publications {
 
     /// Lists the folders of this name that were dropped on the page.
     pub(super) fn list_dropped_albums(&self, name: &str) -> Vec<Version> {
-        self.list_versions(|it| {
+        self.find_versions(&[Key::for_name(name)], |it| {
             it.name() == name && it.publication.metadata.kind == Kind::Collection && self.is_dropped(it)
         })
     }

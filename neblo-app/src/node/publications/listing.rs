@@ -10,8 +10,8 @@ use neblo_behaviour::internal::OfferState;
 use tokio::sync::mpsc;
 
 use super::{
-    executor::Slot,
     ledger::{Lessor, UNREADABLE, Version},
+    table::{Key, Slot},
 };
 use crate::{
     formats::codes::{
@@ -19,7 +19,7 @@ use crate::{
         link::{Kind, to_short},
     },
     formats::metadata::Metadata,
-    model::{self, ListedPublication, Revealing},
+    model::{self, ListedPublication, PublicationFilter, Revealing},
     node::{failure, publications::Publications},
     problem::NodeProblem,
     storage::{
@@ -85,31 +85,68 @@ fn describe_by_reason(all: Vec<(&str, String)>) -> Vec<String> {
     by_reason.into_iter().map(describe).collect()
 }
 
+/// Puts the oldest first, and leaves each one in once.
+fn sort_by_age(versions: &mut Vec<Version>) {
+    versions.sort_by_key(|it| (it.publication.created, it.publication.row));
+    versions.dedup_by_key(|it| it.publication.row);
+}
+
 impl Publications {
     /// Lists some saved versions, the oldest first.
     pub(super) fn list_versions(&self, is_meant: impl Fn(&Version) -> bool) -> Vec<Version> {
         let mut all = self.executor.select(|slot| is_meant(&slot.record.version).then(|| slot.record.version.clone()));
-        all.sort_by_key(|it| it.publication.created);
+        sort_by_age(&mut all);
         all
+    }
+
+    /// Does the same for those with any of these keys, and reads no others.
+    pub(super) fn find_versions(&self, keys: &[Key], is_meant: impl Fn(&Version) -> bool) -> Vec<Version> {
+        let read = |slot: &Slot| is_meant(&slot.record.version).then(|| slot.record.version.clone());
+        let mut found = self.executor.select_by(keys, read);
+        sort_by_age(&mut found);
+        found
     }
 
     pub(crate) async fn list_publications(&self) -> Result<Vec<ListedPublication>, NodeProblem> {
         self.read_records().await?;
-        let previews = self.list_versions(|it| it.publication.metadata.find_previewed().is_some());
-        let all = self.list_versions(|it| it.publication.metadata.find_previewed().is_none());
+        Ok(self.describe_listed(self.list_versions(|_| true)).await)
+    }
+
+    /// Lists some publications. Its time does not grow with the others.
+    pub(crate) async fn find_publications(
+        &self,
+        filter: PublicationFilter,
+    ) -> Result<Vec<ListedPublication>, NodeProblem> {
+        let mut keys = Vec::from_iter(filter.name.as_deref().map(Key::for_name));
+        if let Some(path) = filter.path {
+            keys.extend([Key::Source(path.into()), Key::UnresolvedSource]);
+        }
+        let mut found = Vec::new();
+        if let Some(link) = filter.link {
+            match FollowLink::find(&link)? {
+                Some(followed) => keys.push(Key::Signer(followed.key)),
+                None => found = self.list_meant(&self.node.parse_target(&link)?),
+            }
+        }
+        found.extend(self.find_versions(&keys, |_| true));
+        sort_by_age(&mut found);
+        Ok(self.describe_listed(found).await)
+    }
+
+    /// Describes versions for a list, which shows no previews.
+    async fn describe_listed(&self, mut all: Vec<Version>) -> Vec<ListedPublication> {
+        all.retain(|it| it.publication.metadata.find_previewed().is_none());
         let ask = self.node.read_keeper_answers();
         let is_settled = |it: &Lessor| match it.later {
             Some(_) => it.find_confirmed_day().is_some(),
             None => self.count_copies(it) > 0 || ask(it.id()) == Some(model::KeeperAnswer::Declined),
         };
         let has_failed = |row| self.executor.inspect(row, |slot| slot.record.deposit_problem.is_some()) == Some(true);
-        let is_kept = |it: &&Version| it.lessor.as_ref().is_none_or(is_settled) || has_failed(it.publication.row);
-        let mut settled: BTreeSet<_> =
-            previews.iter().filter(is_kept).filter_map(|it| it.publication.metadata.find_previewed()).collect();
-        settled.extend(
-            self.executor
-                .select(|it| it.record.have_previews_failed.then_some(it.record.version.publication.metadata.root)),
-        );
+        let is_kept = |it: &Version| it.lessor.as_ref().is_none_or(is_settled) || has_failed(it.publication.row);
+        let has_settled_previews = |root| {
+            let failures = self.executor.select_by(&[Key::Folder(root)], |it| Some(it.record.have_previews_failed));
+            failures.contains(&true) || self.list_previews(root).iter().any(is_kept)
+        };
         let described = self.describe_publications(all.clone()).await;
         let list = |(publication, version): (model::Publication, Version)| {
             let publication = add_cleaning(publication, &version);
@@ -142,14 +179,14 @@ impl Publications {
                 is_dropped: !has_user_files,
                 awaits_previews: choices.has_previews
                     && publication.reason.is_none()
-                    && !settled.contains(&saved.metadata.root),
+                    && !has_settled_previews(saved.metadata.root),
                 publication,
                 follow: choices.follow,
                 keeper_answer: lessor.as_ref().and_then(|lessor| ask(lessor.id())),
                 copies: lessor.map(|lessor| self.count_copies(&lessor)),
             }
         };
-        Ok(described.into_iter().zip(all).map(list).collect())
+        described.into_iter().zip(all).map(list).collect()
     }
 
     /// Names the publications that nobody can fetch while this node is off.

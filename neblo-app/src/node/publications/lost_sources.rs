@@ -5,7 +5,11 @@ use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use super::ledger::{Ending, Event, Version};
+use super::{
+    executor::Scope,
+    ledger::{Ending, Event, Version},
+    table::Key,
+};
 use crate::{
     formats::codes::link::Kind,
     node::publications::Publications,
@@ -21,13 +25,16 @@ impl Publications {
     /// Another command may have published a newer version meanwhile, which stays.
     pub(super) async fn forget_earlier(&self, now: &Publication) {
         let (path, root) = (now.path.clone(), now.metadata.root);
+        let mut earlier = self.find_versions(&[Key::Source(path.clone())], |Version { publication: it, .. }| {
+            it.path == path && it.metadata.kind == Kind::File && it.metadata.root != root
+        });
+        if earlier.is_empty() {
+            return;
+        }
         let at = path.clone();
         let looking = self.node.run_at(&now.path, move || Ok(fs::metadata(&at).ok().map(|it| Fingerprint::of(&it))));
-        let Ok(found) = looking.await else { return };
-        let earlier = self.list_versions(|Version { publication: it, .. }| {
-            let is_outdated = it.metadata.root != root && found.is_some_and(|found| found != it.fingerprint);
-            it.path == path && it.metadata.kind == Kind::File && is_outdated
-        });
+        let Ok(Some(found)) = looking.await else { return };
+        earlier.retain(|it| it.publication.fingerprint != found);
         for version in earlier {
             let (publications, publication) = (self.clone(), version.publication.clone());
             let absent = self.node.run_at(&path, move || publications.list_absent(&version)).await;
@@ -59,6 +66,7 @@ impl Publications {
         }
         self.node.store().run(move |store| store.take_copy(row)).await?;
         let _publishing = self.contents.publishing.read().await;
+        self.contents.copies.release(&path);
         let (publications, copy) = (self.clone(), path.clone());
         let checking = self.node.run_at(&copy, move || {
             // Only the published files are read. Others in a folder were left out, or are new.
@@ -75,11 +83,12 @@ impl Publications {
             let (Some((fingerprint, patch)), Some(entries)) = (found, entries.collect::<Option<Vec<_>>>()) else {
                 return Ok(false);
             };
-            publications.executor.take_turn(|turn| {
+            publications.executor.take_turn(Scope::Row(row), |turn| {
                 // Reading takes time. The user may have unpublished or moved it since.
                 let now =
                     turn.read(row)?.map(|record| record.version).filter(|now| now.publication.path == publication.path);
                 let Some(now) = now.filter(|now| !now.is_unreadable) else { return Ok(false) };
+                publications.contents.release(&now.publication, turn.node().store().roots_of(row)?);
                 let (choices, lease) = (Some(now.choices.encode()), now.lessor.map(|lessor| lessor.encode()));
                 let moved = Publication { copy: Some(publication.path), path, fingerprint, patch, ..now.publication };
                 turn.node().store().put_with_details(

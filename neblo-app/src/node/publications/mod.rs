@@ -3,7 +3,7 @@
 //! | a node | in |
 //! |---|---|
 //! | decides what it shows, and when | `ledger` |
-//! | carries that out | `executor`, `rows` |
+//! | carries that out | `executor`, `table`, `rows` |
 //! | tells the ledger of time and sessions, and runs its jobs | `rounds` |
 //! | publishes a file or folder | `publish`, `describing`, `scan`, `source`; `drafts` takes those of the page |
 //! | cleans their files, and names those that reveal something | `reading`, `known`, `findings`, `cleaned`, `inspection` |
@@ -47,6 +47,7 @@ mod scan;
 mod serve;
 mod source;
 mod source_check;
+mod table;
 #[cfg(test)]
 mod tests;
 mod unpublish;
@@ -56,7 +57,7 @@ mod withdrawals;
 
 use std::sync::Arc;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use self::{
     checks::OverdueChecks, executor::Executor, losses::RenamedFiles, moves::MovedSources, source_check::EditedFiles,
@@ -75,6 +76,31 @@ pub(crate) struct Publications {
     executor: Arc<Executor>,
     sources: Arc<Sources>,
     overdue: Arc<OverdueChecks>,
+    permits: Arc<Permits>,
+}
+
+/// Most calls that publish at once, and most that unpublish. Further ones wait. Each may hold a thread while the database syncs.
+const MAX_CALLS: usize = 128;
+
+/// Limits the work that runs side by side.
+#[derive(Debug)]
+struct Permits {
+    publishing: Semaphore,
+    unpublishing: Semaphore,
+    /// For reading single small files. Together, they take no more memory than those of one folder.
+    reading: Semaphore,
+    depositing: Semaphore,
+}
+
+impl Default for Permits {
+    fn default() -> Self {
+        Self {
+            publishing: Semaphore::new(MAX_CALLS),
+            unpublishing: Semaphore::new(MAX_CALLS),
+            reading: Semaphore::new(reading::count_threads()),
+            depositing: Semaphore::new(deposits::MAX_DEPOSITS),
+        }
+    }
 }
 
 /// Coordinates the work on sources, and saves reading them again. Nothing here decides what is shown.
@@ -107,6 +133,7 @@ impl Publications {
             executor: executor.into(),
             sources: Arc::default(),
             overdue: overdue.into(),
+            permits: Arc::default(),
         };
         let _each_check_tries_again = publications.read_records().await;
         (publications.clone(), publications.keep_offering(jobs, finishing_checks))

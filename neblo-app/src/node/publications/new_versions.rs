@@ -1,5 +1,6 @@
 //! Publishes new versions of files and folders by itself, if their user wants that.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -12,7 +13,7 @@ use crate::{
     model::{FollowRequest, PublishEvent, PublishRequest, write_warning},
     node::publications::Publications,
     problem::NodeProblem,
-    storage::traces::list_examples,
+    storage::{store::Store, traces::list_examples},
 };
 
 impl Publications {
@@ -21,12 +22,11 @@ impl Publications {
         &self,
         FollowRequest { paths, follow }: FollowRequest,
     ) -> Result<(), NodeProblem> {
-        let choosing = self.executor.run(move |turn| {
-            let mut chosen = turn.node().store().publications()?;
-            chosen.retain(|it| paths.contains(&it.path.display().to_string()));
-            chosen.iter().try_for_each(|it| turn.apply(it.row, Event::FollowChosen(follow)).map(drop))
-        });
-        choosing.await
+        let paths: BTreeSet<_> = paths.into_iter().collect();
+        let mut chosen = self.node.store().run(Store::publications).await?;
+        chosen.retain(|it| paths.contains(&it.path.display().to_string()));
+        let rows = chosen.into_iter().map(|it| it.row).collect();
+        self.executor.apply_to_each(rows, || Event::FollowChosen(follow)).await
     }
 
     /// Publishes the new version of a source that is followed. `has_changed` says whether published files differ.

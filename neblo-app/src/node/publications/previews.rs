@@ -12,7 +12,9 @@ use std::time::Duration;
 use neblo_traces::find_time_taken;
 use rand::RngExt;
 
+use super::executor::Scope;
 use super::ledger::{Choices, Ending, Event, Lessor, Situation, Version};
+use super::table::Key;
 use neblo_durable::sync;
 
 use crate::{
@@ -52,7 +54,7 @@ fn is_for(previews: &Version, folder: &Version) -> bool {
 
 impl Publications {
     pub(super) fn list_previews(&self, folder: Root) -> Vec<Version> {
-        self.list_versions(|it| it.publication.metadata.find_previewed() == Some(folder))
+        self.find_versions(&[Key::Previews(folder)], |_| true)
     }
 
     /// Returns why the node can decode no photo.
@@ -62,9 +64,7 @@ impl Publications {
 
     /// Finds the publication of a folder that may have previews.
     fn find_folder(&self, root: Root) -> Option<Version> {
-        self.list_versions(|it| it.publication.metadata.root == root && it.choices.has_previews && !it.is_unreadable)
-            .into_iter()
-            .next()
+        self.find_versions(&[Key::Folder(root)], |it| it.choices.has_previews && !it.is_unreadable).into_iter().next()
     }
 
     /// Ends the previews of a folder. If it is still published, the node makes new ones.
@@ -161,7 +161,7 @@ impl Publications {
             run_blocking(move || publications.save_previews(&folder, &index, body)).await
         };
         // Others could delete nothing meanwhile.
-        self.contents.remove_unused().await;
+        self.contents.remove_released().await;
         saved
     }
 
@@ -235,10 +235,13 @@ impl Publications {
     fn save_previews(&self, folder: &Version, index: &[(String, usize)], mut body: File) -> Result<(), NodeProblem> {
         let (store, Publication { row, metadata, allow_weak, .. }) = (self.node.store(), &folder.publication);
         if index.is_empty() {
-            return self.executor.take_turn(|turn| turn.apply(*row, Event::HasPreviews(false)).map(drop));
+            return self
+                .executor
+                .take_turn(Scope::Row(*row), |turn| turn.apply(*row, Event::HasPreviews(false)).map(drop));
         }
         let (path, head) =
             (self.contents.copies.locate_previews(&metadata.root), PreviewIndex::encode(index).map_err(explain)?);
+        self.contents.copies.release(&path);
         let mut write = || {
             fs::create_dir_all(path.parent().unwrap_or(&path))?;
             let mut file = File::create(&path)?;
@@ -266,7 +269,7 @@ impl Publications {
             state: PublicationState::Published,
             allow_weak: *allow_weak,
         };
-        self.executor.take_turn(|turn| {
+        self.executor.take_turn(Scope::All, |turn| {
             // The user may have unpublished the folder meanwhile, or changed its choices.
             let Some(folder) = turn.read(*row)?.filter(|it| it.wants_previews()).map(|it| it.version) else {
                 return Ok(());

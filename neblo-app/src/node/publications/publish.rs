@@ -13,16 +13,17 @@ use super::{
     albums,
     cleaned::CleanedCopy,
     describing::{add_tags, check_unlisted, choose_name, create_metadata, describe_unread, warn},
-    executor::Turn,
+    executor::{Scope, Turn},
     findings::Findings,
     known::RELEASE,
     ledger::{Choices, Ending, Event, Lessor, Situation, Version},
     listing::{Look, add_cleaning},
     new_versions::describe_busy,
-    reading::{KnownFiles, Reader, Treatment},
+    reading::{KnownFiles, MAX_READ_AHEAD, Reader, Treatment},
     replacement::choose_ending,
     scan::Scan,
     source::Source,
+    table::{Key, Timing},
     versions::{Versions, explain_published_openly, prepare_for_batch},
 };
 use crate::{
@@ -54,6 +55,8 @@ struct Job {
     metadata: Metadata,
     earlier: Versions,
     cleaned: Option<Cleaned>,
+    /// Whether it is one of the user's files, and soon read. Thousands of those may come at once.
+    is_small_file: bool,
 }
 
 /// The cleaning of data that the node has received. It comes before they are read.
@@ -77,7 +80,15 @@ impl Job {
 
     /// Publishes data that the node has received. It has no earlier versions.
     fn for_copy(path: PathBuf, options: PublishRequest, metadata: Metadata) -> Self {
-        Self { path, real_path: None, options, metadata, earlier: Versions::default(), cleaned: None }
+        Self {
+            path,
+            real_path: None,
+            options,
+            metadata,
+            earlier: Versions::default(),
+            cleaned: None,
+            is_small_file: false,
+        }
     }
 }
 
@@ -96,6 +107,7 @@ impl Publications {
         mut options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
+        let _permit = self.permits.publishing.acquire().await;
         let path = PathBuf::from(&options.path);
         let (publications, at) = (self.clone(), path.clone());
         let real_path = self.node.run_at(&path, move || Ok(at.canonicalize().unwrap_or(at))).await?;
@@ -110,7 +122,9 @@ impl Publications {
                 let (metadata, file) = create_metadata(&options)?;
                 publications.check_losses_are_proven(&earlier, &options)?;
                 options.file = Some(file);
-                Ok((Job { path, real_path: Some(real_path), options, metadata, earlier, cleaned: None }, kept))
+                let is_small_file = path.metadata().is_ok_and(|found| found.is_file() && found.len() <= MAX_READ_AHEAD);
+                let real_path = Some(real_path);
+                Ok((Job { path, real_path, options, metadata, earlier, cleaned: None, is_small_file }, kept))
             }
         });
         let (job, kept) = checking.await?;
@@ -145,14 +159,11 @@ impl Publications {
             Ok((job, _)) => job,
             Err(problem) => {
                 drop(publishing);
-                self.contents.remove_unused().await;
+                self.contents.remove_released().await;
                 return Err(problem);
             }
         };
-        self.publish_source(job, events, publishing).await?;
-        // The node may have had a copy of these bytes, or have made a cleaned one.
-        self.contents.remove_unused().await;
-        Ok(())
+        self.publish_source(job, events, publishing).await
     }
 
     /// Publishes a draft.
@@ -218,12 +229,9 @@ impl Publications {
 
     /// Warns if an earlier version that reveals something stays shared beside a cleaned one.
     async fn warn_of_revealing(&self, earlier: &Versions, now: &Version, events: &mpsc::Sender<PublishEvent>) {
-        let stays = |it: &Version| {
-            it.publication.row != now.publication.row
-                && earlier.iter().any(|before| before.publication.row == it.publication.row)
-        };
-        let remaining = if earlier.0.is_empty() || !now.is_cleaned() { Vec::new() } else { self.list_versions(stays) };
-        for version in remaining {
+        let others = earlier.iter().map(|it| it.publication.row).filter(|row| *row != now.publication.row);
+        let remaining = others.filter_map(|row| self.executor.inspect(row, |slot| slot.record.version.clone()));
+        for version in Vec::from_iter(remaining.filter(|_| now.is_cleaned())) {
             if let Some(names) = list_examples(version.choices.revealing.iter().flatten()) {
                 let name = version.name();
                 let message =
@@ -248,7 +256,7 @@ impl Publications {
         Ok(())
     }
 
-    /// Reads and announces a source. `publishing` protects the files that it needs from `Contents::remove_unused`.
+    /// Reads and announces a source. `publishing` protects the files that it needs from `Contents::remove_released`.
     async fn publish_source(
         &self,
         job: Job,
@@ -260,14 +268,9 @@ impl Publications {
         let refused_now = job.cleaned.as_ref().map(|cleaned| cleaned.findings.refused.clone());
         let published = self.try_publish(job, &events).await;
         drop(publishing);
-        let version = match published {
-            Ok(Some(version)) => version,
-            Ok(None) => return Ok(()),
-            Err(problem) => {
-                self.contents.remove_unused().await;
-                return Err(problem);
-            }
-        };
+        // The node may have had a copy of these bytes, or have made a cleaned one. The same content may have had other patches.
+        self.contents.remove_released().await;
+        let Some(version) = published? else { return Ok(()) };
         self.forget_earlier(&version.publication).await;
         self.take_back(&earlier, &version, again, &events).await?;
         self.warn_of_revealing(&earlier, &version, &events).await;
@@ -297,14 +300,17 @@ impl Publications {
             None => 0,
         };
         let (publications, sender, at) = (self.clone(), events.clone(), job.path.clone());
-        let reading = self.node.run_in(&at, move || publications.read_source(job, highest, &sender));
-        let Some(Prepared { version, mut source, sighting }) = reading.await? else { return Ok(None) };
+        let permit = if job.is_small_file { Some(self.permits.reading.acquire().await) } else { None };
+        let read = self.node.run_in(&at, move || publications.read_source(job, highest, &sender)).await;
+        drop(permit);
+        let Some(Prepared { version, mut source, sighting }) = read? else { return Ok(None) };
+        let scope = Scope::of(&version.publication.metadata);
         warn(events, std::mem::take(&mut source.warnings)).await;
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
         let reserving =
-            self.executor.run(move |turn| Ok((turn.reserve_key(&version, &source.entries)?, version, source)));
+            self.executor.run(scope, move |turn| Ok((turn.reserve_key(&version, &source.entries)?, version, source)));
         let (new_key, mut version, source) = reserving.await?;
         // Each early return drops the offer, which withdraws it.
         let slot = self.executor.begin(&version, &source.entries).map_err(cannot)?;
@@ -331,9 +337,9 @@ impl Publications {
             lease: None,
             sighting,
         };
-        let mut now = version.clone();
+        let (mut now, contents) = (version.clone(), self.contents.clone());
         // Saved only after a leader acknowledged it. An earlier failure then leaves the previous publication as it was.
-        let saving = self.executor.run(move |turn| {
+        let saving = self.executor.run(scope, move |turn| {
             let _until_saved = new_key;
             let store = turn.node().store();
             if let Some(last) = last.filter(|_| again)
@@ -342,8 +348,8 @@ impl Publications {
                 return Err(NodeProblem::new(Code::NotFound, "it was unpublished while the node read it"));
             }
             // The one with the same name loses its key and its lease.
-            let same = store.publications_of(&now.publication.metadata.root)?;
-            for same in same.into_iter().filter(|it| it.metadata.name == now.publication.metadata.name) {
+            for same in store.publications_named(&now.publication.metadata.root, now.name())? {
+                contents.release(&same, store.roots_of(same.row)?);
                 let (row, before) = (same.row, Version::read(store, same));
                 let ending = (!before.may_stand_in_for(&now)).then(|| choose_ending(&before, &now));
                 if let Some(lessor) = now.lessor.as_mut().filter(|_| ending.is_none()) {
@@ -419,7 +425,8 @@ impl Publications {
             && choices.signer.as_ref().is_some_and(|signer| signer.number >= highest)
         {
             let refused = findings.refused;
-            self.executor.take_turn(|turn| turn.apply(publication.row, Event::Rescanned { digest, note, refused }))?;
+            let event = Event::Rescanned { digest, note, refused };
+            self.executor.take_turn(Scope::Row(publication.row), |turn| turn.apply(publication.row, event))?;
             return Ok(None);
         }
         let (read_from, fingerprint, patch) = match self.find_copy(path, &source.root)? {
@@ -473,18 +480,18 @@ impl Publications {
 
     /// Refuses to share one content both at once and for later, unless the user has chosen. The first would give the second away.
     fn check_same_content(&self, root: &Root, options: &PublishRequest) -> Result<(), NodeProblem> {
-        for same in self.list_versions(|it| it.publication.metadata.root == *root) {
+        let find = |timing| self.executor.find_version(&Key::Content(*root, timing));
+        if let Some(same) = find(Timing::Unknown) {
             same.check_readable()?;
-            match (same.choices.is_later, options.later) {
-                (false, Some(true)) => return Err(explain_published_openly()),
-                (true, None) => {
-                    let message = format!("you share the same content for later, as {}", same.name());
-                    return Err(NodeProblem::usage(message).next(NextStep::ChooseWhen));
-                }
-                _ => {}
-            }
         }
-        Ok(())
+        match (options.later, find(Timing::Later)) {
+            (Some(true), _) if find(Timing::Now).is_some() => Err(explain_published_openly()),
+            (None, Some(same)) => {
+                let message = format!("you share the same content for later, as {}", same.name());
+                Err(NodeProblem::usage(message).next(NextStep::ChooseWhen))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// If `path` is a new copy of standard input, finds a publication with an older copy of the same bytes. Requesters
@@ -526,8 +533,7 @@ pub(super) fn save_publication(
     details: &Details,
 ) -> Result<(PublicationRow, Option<Publication>), StoreError> {
     let store = turn.node().store();
-    let same = store.publications_of(&now.metadata.root)?;
-    let earlier = same.into_iter().find(|it| it.metadata.name == now.metadata.name);
+    let earlier = store.publications_named(&now.metadata.root, &now.metadata.name)?.into_iter().next();
     if let Some(earlier) = &earlier {
         now.row = earlier.row;
         now.copy = if earlier.path == now.path { earlier.copy.clone() } else { Some(earlier.path.clone()) };

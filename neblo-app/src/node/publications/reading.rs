@@ -21,7 +21,7 @@ const MEMORY_FOR_THREAD: u64 = 1 << 30;
 /// Files that each of them may be ahead.
 const AHEAD: usize = 16;
 /// Longer files are read one after the other. Cleaning may hold several times their size in memory, and each reports its own progress.
-const MAX_READ_AHEAD: u64 = 16 << 20;
+pub(super) const MAX_READ_AHEAD: u64 = 16 << 20;
 
 /// Progress is reported after so many bytes. Each file counts as at least `LEAST_WORK` of them.
 const REPORT_EVERY: u64 = 16 << 20;
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn count_threads() -> usize {
+pub(super) fn count_threads() -> usize {
     let affordable = measure_memory().and_then(|bytes| usize::try_from(bytes / MEMORY_FOR_THREAD).ok());
     affordable.unwrap_or(MAX_THREADS).clamp(1, MAX_THREADS)
 }

@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 
 use super::{
     describing::warn,
-    executor::Turn,
+    executor::{Scope, Turn},
     ledger::{Choices, Ending, Event, Version},
     versions::Versions,
 };
@@ -17,6 +17,12 @@ use crate::{
     problem::NodeProblem,
     storage::store::PublicationRow,
 };
+
+impl Version {
+    fn may_pass_lease_to(&self, next: &Self) -> bool {
+        [self, next].iter().all(|it| it.publication.metadata.kind == Kind::Collection) && self.may_stand_in_for(next)
+    }
+}
 
 impl Publications {
     /// Waits until keepers know that a version for later is replaced, because its user may close the computer next. Warns otherwise.
@@ -38,10 +44,12 @@ impl Publications {
         events: &mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         for (before, warning) in earlier.list_replaced(now, again) {
-            let (publications, versions) = (self.clone(), (before.clone(), now.clone()));
-            let passing = self.executor.run(move |turn| publications.pass_lease_on(turn, &versions.0, &versions.1));
-            for row in passing.await? {
-                self.remove_publication(row, None).await?;
+            if before.may_pass_lease_to(now) {
+                let (publications, versions) = (self.clone(), (before.clone(), now.clone()));
+                let pass = move |turn: &Turn<'_>| publications.pass_lease_on(turn, &versions.0, &versions.1);
+                for row in self.executor.run(Scope::All, pass).await? {
+                    self.remove_publication(row, None).await?;
+                }
             }
             self.forget(before.publication.row, choose_ending(before, now)).await?;
             warn(events, warning).await;
@@ -49,11 +57,7 @@ impl Publications {
         let rows = Vec::from_iter(earlier.iter().map(|it| it.publication.row));
         for row in rows.into_iter().filter(|row| *row != now.publication.row) {
             let Choices { no_dates, no_copies, .. } = now.choices;
-            self.executor.run(move |turn| turn.apply(row, Event::Restricted { no_dates, no_copies })).await?;
-        }
-        if earlier.iter().any(Version::has_cleaned_files) {
-            // The same content may have had another copy, or other patches.
-            self.contents.remove_unused().await;
+            self.executor.apply(row, Event::Restricted { no_dates, no_copies }).await?;
         }
         Ok(())
     }
@@ -66,11 +70,6 @@ impl Publications {
         now: &Version,
     ) -> Result<Vec<PublicationRow>, NodeProblem> {
         let (store, earlier) = (self.node.store(), &before.publication);
-        if [before, now].iter().any(|it| it.publication.metadata.kind != Kind::Collection)
-            || !before.may_stand_in_for(now)
-        {
-            return Ok(Vec::new());
-        }
         let remaining = store.roots_of(now.publication.row)?;
         let files = store.entries(earlier.row)?.into_iter().map(|file| file.root);
         let withdrawn: BTreeSet<_> = files.filter(|root| !remaining.contains(root)).collect();

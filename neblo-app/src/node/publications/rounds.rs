@@ -8,14 +8,21 @@ use tokio::sync::Semaphore;
 
 use super::{
     checks::MAX_CHECKS,
-    executor::Jobs,
+    executor::{Jobs, MAX_TURNS, Scope},
     ledger::{Event, Job, Round},
 };
-use crate::{node::publications::Publications, problem::NodeProblem, storage::store::PublicationRow, tasks};
+use crate::{
+    node::publications::Publications,
+    problem::NodeProblem,
+    storage::store::{PublicationRow, Store},
+    tasks,
+};
 
 /// Pauses between rounds take ten times as long as the last one, within these bounds. A round then waits for a change or a deadline.
 const LEAST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// Fewer rows are not worth a thread of their own in a round.
+const LEAST_ROWS_FOR_THREAD: usize = 256;
 /// Most visits at once.
 const MAX_VISITS: usize = 4;
 /// A look at the sources is repeated if the node joins more than this time after it.
@@ -28,10 +35,15 @@ impl Publications {
 
     /// Gives each saved publication a record, unless it has one. Those wait like all after a start.
     pub(super) async fn read_records(&self) -> Result<(), NodeProblem> {
+        let mut unread = self.node.store().run(Store::list_publication_rows).await?;
+        unread.retain(|row| self.executor.inspect(*row, |_| ()).is_none());
+        if unread.is_empty() {
+            return Ok(());
+        }
         let executor = self.executor.clone();
-        let reading = self.executor.run(move |turn| {
-            let saved = turn.node().store().publications()?.into_iter().map(|publication| publication.row);
-            for row in saved.filter(|row| executor.inspect(*row, |_| ()).is_none()) {
+        let reading = self.executor.run(Scope::All, move |turn| {
+            // One that was being published has its record by now.
+            for row in unread.into_iter().filter(|row| executor.inspect(*row, |_| ()).is_none()) {
                 turn.read(row)?;
                 turn.node().delays_returns().then(|| turn.apply(row, Event::Left)).transpose()?;
             }
@@ -69,7 +81,7 @@ impl Publications {
                 let result = Box::pin(self.visit(row, id, keeper, *hit)).await;
                 self.executor.report(row, Event::Visited(id, keeper, result)).await;
             }
-            Job::Deposit => drop(Box::pin(self.deposit(row)).await),
+            Job::Deposit => Box::pin(self.deposit_if_awaited(row)).await,
             Job::EndPreviews(folder) => {
                 if let Err(error) = self.remove_previews(folder).await {
                     tracing::debug!(target: "neblo", %error, "cannot remove previews");
@@ -91,13 +103,9 @@ impl Publications {
             let (is_first, is_loaded) = (first_round.is_none(), self.node.catalogue.state() != CatalogueState::Loading);
             let loaded_at = is_loaded.then(|| first_round.get_or_insert((session, began)).1);
             let has_holder = self.has_any_for_later() && !self.node.list_holding_keepers().await.is_empty();
-            let (executor, rows, round) =
-                (self.executor.clone(), self.list_rows(), Round { loaded_at, is_first, has_holder });
+            let rows = self.list_rows();
             let has_rows = !rows.is_empty();
-            if has_rows {
-                let run = move |row| executor.take_turn(|turn| turn.run_round(row, round));
-                let _is_stopping = tasks::spawn_blocking(move || rows.into_iter().for_each(run)).await;
-            }
+            self.run_round(&rows, Round { loaded_at, is_first, has_holder }).await;
             clock.sleep(clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, LONGEST_PAUSE)).await;
             let due = self.executor.select(|slot| slot.record.due_at).into_iter().min();
             tokio::select! {
@@ -112,6 +120,17 @@ impl Publications {
                 () = clock.sleep_until(due.unwrap_or(began)), if due.is_some() => {}
             }
         }
+    }
+
+    /// Many publications take several threads, because each may have something to save.
+    async fn run_round(&self, rows: &[PublicationRow], round: Round) {
+        let mut threads = Vec::new();
+        for some in rows.chunks(rows.len().div_ceil(MAX_TURNS).max(LEAST_ROWS_FOR_THREAD)) {
+            let (executor, some) = (self.executor.clone(), some.to_vec());
+            let run = move |row| executor.take_turn(Scope::Row(row), |turn| turn.run_round(row, round));
+            threads.push(tasks::spawn_blocking(move || some.into_iter().for_each(run)));
+        }
+        join_all(threads).await;
     }
 
     async fn keep_reporting_sessions(&self) {

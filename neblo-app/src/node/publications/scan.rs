@@ -49,6 +49,9 @@ impl Scan {
 
     /// Scans the user's file or folder, without what a node has written into it.
     pub(super) fn take_own(path: &Path, extras: Extras, fetched: &Fetched) -> Result<Self, NodeProblem> {
+        if !look_at(path)?.is_dir() {
+            return Ok(Self::of_file(path, extras));
+        }
         let mut filter = fetched.create_filter(path)?;
         Self::take_with(path, extras, &mut |path, is_folder| filter.judge(path, is_folder))
     }
@@ -72,14 +75,17 @@ impl Scan {
         })
     }
 
+    fn of_file(path: &Path, extras: Extras) -> Self {
+        Self { path: path.to_owned(), extras, folder: None, stamps: vec![Stamp::read(path).ok()], _open: None }
+    }
+
     fn take_with(
         path: &Path,
         extras: Extras,
         judge: &mut dyn FnMut(&Path, bool) -> Option<Foreign>,
     ) -> Result<Self, NodeProblem> {
         if !look_at(path)?.is_dir() {
-            let stamps = vec![Stamp::read(path).ok()];
-            return Ok(Self { path: path.to_owned(), extras, folder: None, stamps, _open: None });
+            return Ok(Self::of_file(path, extras));
         }
         let open = open_folder(path).ok();
         let folder = extras.walk_own(path, judge).map_err(|error| NodeProblem::failed(error.to_string()))?;

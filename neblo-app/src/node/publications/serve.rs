@@ -12,10 +12,7 @@ use neblo_behaviour::internal::IncomingStream;
 use parking_lot::Mutex;
 use tokio::runtime;
 
-use super::{
-    executor::{Slot, StreamEnd},
-    ledger::Event,
-};
+use super::{executor::StreamEnd, ledger::Event, table::Slot};
 use crate::{
     formats::codes::link::Kind,
     node::{fetched::Fetched, publications::Publications, run_blocking, served_streams::Activity},

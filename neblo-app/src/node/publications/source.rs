@@ -13,7 +13,7 @@ use crate::{
     model::FileId,
     problem::{NextStep, NodeProblem},
     storage::{
-        content::{self, Attributes, Collection, CollectionError, ContentError, Fingerprint, Patch, Root},
+        content::{self, Attributes, Collection, CollectionError, ContentError, Fingerprint, Outboards, Patch, Root},
         store::{Entry, Publication, Store, StoreError},
     },
 };
@@ -56,7 +56,9 @@ impl Source {
             Some(folder) => Self::read_folder(scan, folder.clone(), reader, progress)?,
             None => Self::read_file(scan, name, reader, progress)?,
         };
-        reader.outboards.sync().map_err(failed)?;
+        if scan.folder.is_some() || source.patch.is_some() || Outboards::needs_tree(source.len) {
+            reader.outboards.sync().map_err(failed)?;
+        }
         Ok(source)
     }
 
@@ -186,11 +188,7 @@ fn failed(error: impl std::fmt::Display) -> NodeProblem {
 #[cfg(test)]
 impl Source {
     /// Scans and reads all of `path`.
-    pub(super) fn read_all(
-        path: &Path,
-        extras: content::Extras,
-        outboards: &content::Outboards,
-    ) -> Result<Self, NodeProblem> {
+    pub(super) fn read_all(path: &Path, extras: content::Extras, outboards: &Outboards) -> Result<Self, NodeProblem> {
         Self::read(&Scan::take(path, extras)?, "", &Reader::trusting(outboards), &mut |_, _| ControlFlow::Continue(()))
     }
 }
@@ -207,7 +205,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::storage::content::{Extras, Outboards};
+    use crate::storage::content::Extras;
 
     #[test]
     fn a_file_that_grows_can_be_published_as_a_copy() {

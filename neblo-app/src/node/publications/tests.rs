@@ -1,5 +1,7 @@
 //! Tests the publications of a node that is on no ring.
 
+mod growth;
+
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 use neblo_behaviour::Clock;
 
-use super::{checks::choose_pause, ledger::Ending, publish::save_publication, source::Source};
+use super::{checks::choose_pause, executor::Scope, ledger::Ending, publish::save_publication, source::Source};
 use crate::{
     formats::metadata::Metadata,
     frontend::api::{self, PublishEvent, PublishRequest},
@@ -61,8 +63,9 @@ fn save(node: &Node, publication: &Publication) -> (i64, Option<Publication>) {
     let executor = &node.service.publications.executor;
     let source = SourceFiles { path: &publication.path, names: vec![""] };
     let details = Details { sighting: Sighting::take(&source, node.data.store().mark()), ..Details::default() };
-    let saved = executor.take_turn(|turn| save_publication(turn, publication.clone(), &[], &details));
-    saved.inspect(|(row, _)| drop(executor.take_turn(|turn| turn.read(*row)))).unwrap()
+    let saved = executor
+        .take_turn(Scope::of(&publication.metadata), |turn| save_publication(turn, publication.clone(), &[], &details));
+    saved.inspect(|(row, _)| drop(executor.take_turn(Scope::All, |turn| turn.read(*row)))).unwrap()
 }
 
 fn save_file(node: &Node, path: &Path, bytes: &[u8]) -> Publication {
@@ -99,11 +102,11 @@ fn a_renewal_saves_what_withdraws_its_row_after_a_crash() {
         let row = store.put_publication(&old, &[]).unwrap();
         publications.check(row).await;
 
-        let record = publications.executor.take_turn(|turn| turn.read(row)).unwrap().unwrap();
+        let record = publications.executor.take_turn(Scope::All, |turn| turn.read(row)).unwrap().unwrap();
         let (new_key, _) = record.new_key.unwrap();
         assert!(store.withdrawals(today).unwrap().iter().any(|withdrawal| withdrawal.secret_key == new_key));
         // This run offers the row, so only a later run withdraws it.
-        assert!(publications.executor.take_turn(|turn| turn.list_withdrawals(today)).unwrap().is_empty());
+        assert!(publications.executor.take_turn(Scope::All, |turn| turn.list_withdrawals(today)).unwrap().is_empty());
     });
 }
 
@@ -121,7 +124,7 @@ fn unpublishing_keeps_hash_trees_that_others_need() {
         publications.forget(file.row, Ending::Unpublished).await.unwrap();
         assert!(tree.exists());
         drop(publishing);
-        publications.contents.remove_unused().await;
+        publications.contents.remove_released().await;
         assert!(!tree.exists());
 
         // A lost tree is rebuilt from the source.

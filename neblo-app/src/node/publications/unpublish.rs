@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{
+    executor::Scope,
     ledger::{Ending, Event, Lessor, Version},
+    table::Key,
     versions::explain_unpublished,
 };
 use crate::{
@@ -14,10 +16,7 @@ use crate::{
     model::{KeptCause, StillKept, UnpublishRequest, Unpublished},
     node::{publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
-    storage::{
-        content::Root,
-        store::{Publication, PublicationRow},
-    },
+    storage::{content::Root, store::PublicationRow},
 };
 
 impl Publications {
@@ -25,8 +24,10 @@ impl Publications {
     pub(crate) async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, NodeProblem> {
         let target = self.node.parse_target(&request.target)?;
         let root = *target.root();
-        let same_content = self.list_versions(|it| it.publication.metadata.root == root);
-        let own: BTreeSet<_> = same_content.iter().filter_map(|it| Some(it.lessor.as_ref()?.key)).collect();
+        let _permit = self.permits.unpublishing.acquire().await;
+        let keys = Key::list_for_content(root);
+        let own =
+            BTreeSet::from_iter(self.executor.select_by(&keys, |it| Some(it.record.version.lessor.as_ref()?.key)));
         let chosen = self.list_meant(&target);
         if chosen.is_empty() {
             return if request.later == Some(false) {
@@ -52,7 +53,7 @@ impl Publications {
                 }
             }
             _ => {
-                for version in [chosen.clone(), self.list_previews(root)].concat() {
+                for version in [chosen.clone(), self.list_previews(root)].concat().into_iter().filter(is_for_later) {
                     self.executor.report(version.publication.row, Event::BatchDeclined).await;
                 }
             }
@@ -88,13 +89,14 @@ impl Publications {
 
     /// Lists the publications of a content. If the name in a link is published, only that one is meant.
     pub(super) fn list_meant(&self, target: &Target) -> Vec<Version> {
-        let mut meant = self.list_versions(|it| it.publication.metadata.root == *target.root());
-        if let Target::Link(link) = target
-            && meant.iter().any(|it| it.name() == link.name)
-        {
-            meant.retain(|it| it.name() == link.name);
+        if let Target::Link(link) = target {
+            let is_meant = |it: &Version| it.publication.metadata.root == link.root && it.name() == link.name;
+            let named = self.find_versions(&[Key::for_name(&link.name)], is_meant);
+            if !named.is_empty() {
+                return named;
+            }
         }
-        meant
+        self.find_versions(&Key::list_for_content(*target.root()), |_| true)
     }
 
     /// Sends the revocations of a listed copy at once, which an earlier call has left to a batch.
@@ -102,7 +104,7 @@ impl Publications {
         let node = self.node.clone();
         let revoking = run_blocking(move || {
             let listed: Vec<_> = node.catalogue.leases.read().iter().filter(|row| row.root == root).cloned().collect();
-            let rows = node.list_batch_revocations(|key| listed.iter().any(|row| row.lease.id.key == key));
+            let rows = node.list_batch_revocations(BTreeSet::from_iter(listed.iter().map(|row| row.lease.id.key)));
             let own = listed.into_iter().find(|row| rows.iter().any(|it| it.id == row.lease.id));
             node.revoke(rows, true)?;
             own.and_then(|row| Some((Metadata::decode(&row.hit.payload).ok()?, row))).ok_or_else(explain_unpublished)
@@ -130,29 +132,15 @@ impl Publications {
         ending: Option<Ending>,
     ) -> Result<Option<Root>, NodeProblem> {
         let contents = self.contents.clone();
-        let removing = self.executor.run(move |turn| {
+        let removing = self.executor.run(Scope::Row(row), move |turn| {
             let store = turn.node().store();
-            let (publication, mut roots) = (store.publication(row)?, store.roots_of(row)?);
+            let (publication, roots) = (store.publication(row)?, store.roots_of(row)?);
             turn.remove(row, ending)?;
-            // The files may belong to the next node, or another task may be about to use a tree. `remove_unused` deletes those later.
-            if store.is_in_place()
-                && let Ok(_nobody_publishes) = contents.publishing.try_write()
-            {
-                store.retain_unused(&mut roots)?;
-                let fetched = store.downloaded_folders()?;
-                roots.retain(|root| !fetched.contains(root));
-                let removed = roots.iter().try_for_each(|root| contents.outboards.remove(root));
-                if let Err(error) = removed.and_then(|()| contents.outboards.sync()) {
-                    tracing::warn!(target: "neblo", %error, "cannot remove unused files in the data directory");
-                }
-            }
-            Ok(publication)
+            Ok(publication.inspect(|it| contents.release(it, roots)).map(|it| it.metadata.root))
         });
-        let Some(Publication { path, copy, metadata, .. }) = removing.await? else { return Ok(None) };
-        if [Some(path), copy].iter().flatten().any(|path| self.contents.copies.contains(path)) {
-            self.contents.remove_unused().await;
-        }
-        Ok(Some(metadata.root))
+        let root = removing.await?;
+        self.contents.remove_released().await;
+        Ok(root)
     }
 
     /// Returns the last day on which a keeper serves a publication unless it is renewed or revoked. `None` if none has a copy.

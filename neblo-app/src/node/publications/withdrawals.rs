@@ -14,6 +14,7 @@ use neblo_protocol::{
     interface::{Announcement, Hit},
 };
 
+use super::executor::Scope;
 use crate::{
     node::{publications::Publications, run_blocking},
     problem::NodeProblem,
@@ -83,7 +84,7 @@ impl Publications {
     /// Withdraws rows that the catalogue still has.
     async fn withdraw_listed(&self, gone_since: &mut BTreeMap<[u8; 32], Instant>) -> Result<Progress, NodeProblem> {
         let today = self.node.today();
-        let saved = self.executor.run(move |turn| turn.list_withdrawals(today)).await?;
+        let saved = self.executor.run(Scope::All, move |turn| turn.list_withdrawals(today)).await?;
         if saved.is_empty() {
             gone_since.clear();
             return Ok(Progress::Done);

@@ -1,6 +1,7 @@
 //! Hashes files and stores their hash trees.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::{self, BufReader, BufWriter, Read, Seek, Write},
     ops::ControlFlow,
@@ -14,6 +15,7 @@ use neblo_platform::{
     file_id::identify_open,
     rights::{ensure_private_folder, make_folder_private},
 };
+use parking_lot::Mutex;
 use tempfile::NamedTempFile;
 
 use super::{
@@ -35,6 +37,8 @@ pub(super) const IN_MEMORY: u64 = 1 << 20;
 #[derive(Debug, Clone)]
 pub(crate) struct Outboards {
     dir: PathBuf,
+    /// The hashes whose files may be unused: those that were just saved, and those of ended publications.
+    released: Arc<Mutex<BTreeSet<Root>>>,
 }
 
 impl Outboards {
@@ -42,12 +46,12 @@ impl Outboards {
     pub(crate) fn open(data_dir: &Path) -> Result<Self, ContentError> {
         let dir = data_dir.join(FOLDER);
         ensure_private_folder(&dir).map_err(|e| ContentError::read("create", &dir, e))?;
-        Ok(Self { dir })
+        Ok(Self { dir, released: Arc::default() })
     }
 
     /// Does the same without touching the disk.
     pub(crate) fn inside(folder: &Path) -> Self {
-        Self { dir: folder.join(FOLDER) }
+        Self { dir: folder.join(FOLDER), released: Arc::default() }
     }
 
     /// Creates a temporary file, and the folder if the user deleted it.
@@ -72,9 +76,14 @@ impl Outboards {
         self.dir.join(format!("{}.obao4", hex::encode(root)))
     }
 
+    /// Whether a file of `len` bytes gets a hash tree.
+    pub(crate) fn needs_tree(len: u64) -> bool {
+        len > IN_MEMORY
+    }
+
     /// Whether the hash tree for `root` exists, and can be read. A file of `len` bytes may need none.
     pub(crate) fn has_tree(&self, root: &Root, len: u64) -> bool {
-        len <= IN_MEMORY || File::open(self.path(root)).is_ok()
+        !Self::needs_tree(len) || File::open(self.path(root)).is_ok()
     }
 
     pub(super) fn patch_path(&self, id: &Root) -> PathBuf {
@@ -166,6 +175,7 @@ impl Outboards {
     /// Saves the manifest of a published collection, so that the node can serve it.
     pub(crate) fn keep_manifest(&self, manifest: &[u8]) -> Result<(), ContentError> {
         let path = self.save_manifest(manifest)?;
+        self.release(blake3::hash(manifest).into());
         hash_file(&path, self, &mut |_| ControlFlow::Continue(())).map(drop)
     }
 
@@ -206,12 +216,29 @@ impl Outboards {
     pub(crate) fn save_thumbnail(&self, root: &Root, thumbnail: &[u8]) -> io::Result<()> {
         let mut file = self.create_temporary()?;
         file.write_all(thumbnail)?;
-        persist(file, &self.thumbnail_path(root), Durability::Lazy)
+        persist(file, &self.thumbnail_path(root), Durability::Lazy)?;
+        self.release(*root);
+        Ok(())
+    }
+
+    fn list_paths(&self, root: &Root) -> [PathBuf; 4] {
+        [self.path(root), self.manifest_path(root), self.thumbnail_path(root), self.patch_path(root)]
+    }
+
+    /// Notes that the files with this hash may be unused, if there are any.
+    pub(crate) fn release(&self, root: Root) {
+        if self.list_paths(&root).iter().any(|path| path.exists()) {
+            self.released.lock().insert(root);
+        }
+    }
+
+    pub(crate) fn take_released(&self) -> BTreeSet<Root> {
+        std::mem::take(&mut self.released.lock())
     }
 
     /// Deletes the tree, the manifest, the thumbnail and the patch with this hash, if any.
     pub(crate) fn remove(&self, root: &Root) -> Result<(), ContentError> {
-        for path in [self.path(root), self.manifest_path(root), self.thumbnail_path(root), self.patch_path(root)] {
+        for path in self.list_paths(root) {
             match delete_file(&path, Proof::Scratch) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(ContentError::read("remove", &path, error));
@@ -388,6 +415,7 @@ fn save_tree(
     let root = *root.as_bytes();
     persist(temporary, &outboards.path(&root), Durability::Batched)
         .map_err(|e| ContentError::read("write to", dir, e))?;
+    outboards.release(root);
     Ok(root)
 }
 

@@ -121,6 +121,7 @@ impl<'a> PatchWriter<'a> {
         let id = self.hasher.finalize().into();
         if let Some(file) = self.file.take() {
             persist(file.into_inner()?, &self.outboards.patch_path(&id), Durability::Batched)?;
+            self.outboards.release(id);
         }
         Ok(id)
     }

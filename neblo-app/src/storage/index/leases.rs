@@ -180,6 +180,12 @@ impl Leases {
         self.roots.range((*root, FIRST_ROW)..=(*root, LAST_ROW)).filter_map(|(_, place)| self.find_row(*place))
     }
 
+    /// Returns the rows of all versions with one key.
+    pub(crate) fn rows_with_key(&self, key: LeaseKey) -> impl Iterator<Item = &LeasedRow> {
+        let rows = self.leased.range((LeaseId { key, serial: 0 }, (OverlayAddr(0), 0))..).map(|(_, row)| row);
+        rows.take_while(move |row| row.lease.id.key == key)
+    }
+
     pub(crate) fn holders(&self, id: LeaseId) -> impl Iterator<Item = (Holder, &Hit)> {
         self.rows(id).filter_map(|row| Some((row.holder?, &row.hit)))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use rusqlite::{Connection, params};
 
@@ -45,8 +45,29 @@ impl Store {
         self.read(|db| db.prepare("SELECT name FROM copies")?.query_map([], |row| row.get(0))?.collect())
     }
 
-    pub(crate) fn forget_copy(&self, name: &str) -> Result<(), StoreError> {
-        self.write_lazily(|tx| tx.execute("DELETE FROM copies WHERE name = ?", [name]).map(drop))
+    /// Whether [`add_copy`](Self::add_copy) has recorded an entry.
+    pub(crate) fn has_made_copy(&self, name: &str) -> Result<bool, StoreError> {
+        Ok(self.read_value::<bool>("SELECT TRUE FROM copies WHERE name = ?", [name])?.is_some())
+    }
+
+    /// Whether any publication has its source, or its earlier one, at or below an entry.
+    pub(crate) fn is_copy_used(&self, name: &str) -> Result<bool, StoreError> {
+        let sql = "SELECT TRUE FROM publications
+                   WHERE path = ?1 OR path >= ?2 AND path < ?3 OR copy = ?1 OR copy >= ?2 AND copy < ?3";
+        let entry = self.locate_copies().join(name);
+        // Up to schema 14, a user could publish a copy by its whole path, which has stayed as it was.
+        for (path, separator) in [(self.encode_source(&entry), b'/'), (encode_path(&entry), MAIN_SEPARATOR as u8)] {
+            let [first, end] = [separator, separator.saturating_add(1)].map(|byte| [&path[..], &[byte]].concat());
+            if self.read_value::<bool>(sql, [path, first, end])?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(crate) fn forget_copies(&self, names: &[String]) -> Result<(), StoreError> {
+        let sql = "DELETE FROM copies WHERE name = ?";
+        self.write_lazily(|tx| names.iter().try_for_each(|name| tx.prepare_cached(sql)?.execute([name]).map(drop)))
     }
 }
 

@@ -37,6 +37,27 @@ impl Store {
         Ok(saved.iter().filter_map(|bytes| RevocationRow::decode_unverified(bytes)).collect())
     }
 
+    /// The revocations that travel as posts: the hex digits and the state of each.
+    pub(crate) fn list_posted_revocations(&self) -> Result<Vec<(String, String)>, StoreError> {
+        let sql = "SELECT digits, state FROM posted_revocations";
+        self.read(|db| db.prepare(sql)?.query_map([], |row| row.try_into())?.collect())
+    }
+
+    /// Saves some of those. One without a state is deleted.
+    pub(crate) fn save_posted_revocations(&self, changes: &[(&str, Option<String>)]) -> Result<(), StoreError> {
+        self.write(|tx| {
+            for (digits, state) in changes {
+                match state {
+                    Some(state) => {
+                        tx.execute("INSERT OR REPLACE INTO posted_revocations VALUES (?, ?)", params![digits, state])?
+                    }
+                    None => tx.execute("DELETE FROM posted_revocations WHERE digits = ?", [digits])?,
+                };
+            }
+            Ok(())
+        })
+    }
+
     pub(crate) fn remove_revocations(&self, ids: &[LeaseId]) -> Result<(), StoreError> {
         self.write(|tx| ids.iter().try_for_each(|id| tx.execute(DELETE_VERSION, find_key_range(*id)).map(drop)))
     }

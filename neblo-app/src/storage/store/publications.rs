@@ -155,16 +155,17 @@ impl Store {
         let metadata = publication.metadata.encode().map_err(|_| self.row_error("publication"))?;
         let attributes = details.attributes.as_ref().and_then(|all| cbor::encode(all, MAX_ATTRIBUTES).ok());
         let change_times = details.change_times.as_ref().and_then(|all| cbor::encode(all, MAX_CHANGE_TIMES).ok());
-        if publication.row == 0 && self.count_publications()? >= MAX_PUBLICATIONS {
-            return Err(StoreError::TooMany { what: "publications", max: MAX_PUBLICATIONS });
-        }
-        self.write(|tx| {
+        let saved = self.write(|tx| {
+            if publication.row == 0 && count_publications(tx)? >= MAX_PUBLICATIONS {
+                return Ok(None);
+            }
             adopt_key(tx, publication)?;
-            tx.execute("DELETE FROM publications WHERE id = ?", [publication.row])?;
-            tx.execute(
+            tx.prepare_cached("DELETE FROM publications WHERE id = ?")?.execute([publication.row])?;
+            tx.prepare_cached(
                 "INSERT INTO publications (id, root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created,
-                     state, allow_weak, copy, real_path, place, upkeep, attributes, change_times, lease, sighting, patch)
-                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                     state, allow_weak, copy, real_path, place, upkeep, attributes, change_times, lease, sighting, patch, name)
+                 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+            )?.execute(
                 params![
                     (publication.row != 0).then_some(publication.row),
                     &publication.metadata.root[..],
@@ -186,10 +187,11 @@ impl Store {
                     details.lease,
                     details.sighting.as_ref().map(encode_sighting),
                     publication.patch.map(|patch| patch.id),
+                    publication.metadata.name,
                 ],
             )?;
             let row = tx.last_insert_rowid();
-            let mut insert = tx.prepare(
+            let mut insert = tx.prepare_cached(
                 "INSERT INTO collection_entries (publication, name, path, root, len, mtime_ns, patch, patched_len)
                  VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
             )?;
@@ -205,8 +207,9 @@ impl Store {
                     entry.patch.map(|patch| patch.len.cast_signed()),
                 ])?;
             }
-            Ok(row)
-        })
+            Ok(Some(row))
+        });
+        saved?.ok_or(StoreError::TooMany { what: "publications", max: MAX_PUBLICATIONS })
     }
 
     /// Returns the earlier path of this content and deletes it from the row, so that it is tried only once.
@@ -224,6 +227,11 @@ impl Store {
         self.select_publications("", [])
     }
 
+    /// The row ids of all publications.
+    pub(crate) fn list_publication_rows(&self) -> Result<Vec<PublicationRow>, StoreError> {
+        self.read(|db| db.prepare("SELECT id FROM publications")?.query_map([], |row| row.get(0))?.collect())
+    }
+
     /// One publication.
     pub(crate) fn publication(&self, row: PublicationRow) -> Result<Option<Publication>, StoreError> {
         Ok(self.select_publications("WHERE id = ?", [row])?.pop())
@@ -232,6 +240,15 @@ impl Store {
     /// All publications of a root, oldest first. They have the same content but different names.
     pub(crate) fn publications_of(&self, root: &Root) -> Result<Vec<Publication>, StoreError> {
         self.select_publications("WHERE root = ?", [&root[..]])
+    }
+
+    /// The publications of a root under one name, oldest first.
+    pub(crate) fn publications_named(&self, root: &Root, name: &str) -> Result<Vec<Publication>, StoreError> {
+        let condition = "WHERE id IN (SELECT id FROM publications WHERE root = ?1 AND name = ?2
+                         UNION ALL SELECT id FROM publications WHERE root = ?1 AND name IS NULL)";
+        let mut found = self.select_publications(condition, params![&root[..], name])?;
+        found.retain(|it| it.metadata.name == name);
+        Ok(found)
     }
 
     /// All publications of the user's file or folder, oldest first. Cleaned copies count, and so do other spellings of the path.
@@ -261,7 +278,7 @@ impl Store {
     /// Reads the publications that meet an SQL condition, oldest first.
     fn select_publications(&self, condition: &str, parameters: impl Params) -> Result<Vec<Publication>, StoreError> {
         let rows = self.read(|db| {
-            db.prepare(&format!("SELECT {COLUMNS} FROM publications {condition} ORDER BY created, id"))?
+            db.prepare_cached(&format!("SELECT {COLUMNS} FROM publications {condition} ORDER BY created, id"))?
                 .query_map(parameters, read_columns)?
                 .collect::<rusqlite::Result<Vec<_>>>()
         })?;
@@ -271,9 +288,11 @@ impl Store {
     /// The files of a collection, sorted by name; none for a file.
     pub(crate) fn entries(&self, row: PublicationRow) -> Result<Vec<Entry>, StoreError> {
         self.read(|db| {
-            db.prepare(&format!("SELECT {ENTRY_COLUMNS} FROM collection_entries WHERE publication = ? ORDER BY name"))?
-                .query_map([row], |row| self.read_entry(row))?
-                .collect()
+            db.prepare_cached(&format!(
+                "SELECT {ENTRY_COLUMNS} FROM collection_entries WHERE publication = ? ORDER BY name"
+            ))?
+            .query_map([row], |row| self.read_entry(row))?
+            .collect()
         })
     }
 
@@ -353,7 +372,8 @@ impl Store {
             "UPDATE publications SET secret_key = ?, expiry_day = ?, state = ?, upkeep = ?, lease = ? WHERE id = ?";
         self.write(|tx| {
             adopt_key(tx, publication)?;
-            tx.execute(sql, params![&secret_key[..], expiry_day, state.code(), choices, lease, row]).map(drop)
+            let values = params![&secret_key[..], expiry_day, state.code(), choices, lease, row];
+            tx.prepare_cached(sql)?.execute(values).map(drop)
         })
     }
 
@@ -367,7 +387,7 @@ impl Store {
     /// The roots of a publication and its files, and the ids of their patches.
     pub(crate) fn roots_of(&self, row: PublicationRow) -> Result<BTreeSet<Root>, StoreError> {
         self.read(|db| {
-            db.prepare(
+            db.prepare_cached(
                 "SELECT root FROM publications WHERE id = ?1
                  UNION ALL SELECT root FROM collection_entries WHERE publication = ?1
                  UNION ALL SELECT patch FROM publications WHERE id = ?1 AND patch IS NOT NULL
@@ -381,7 +401,7 @@ impl Store {
     /// Keeps those of `roots` that no publication needs. Unlike [`Store::roots_in_use`], it does not read all publications.
     pub(crate) fn retain_unused(&self, roots: &mut BTreeSet<Root>) -> Result<(), StoreError> {
         self.read(|db| {
-            let mut is_used = db.prepare(
+            let mut is_used = db.prepare_cached(
                 "SELECT EXISTS (SELECT 1 FROM publications WHERE root = ?1)
                      OR EXISTS (SELECT 1 FROM collection_entries WHERE root = ?1)
                      OR EXISTS (SELECT 1 FROM publications WHERE patch = ?1)
@@ -407,10 +427,6 @@ impl Store {
             .query_map([], |row| row.get(0))?
             .collect()
         })
-    }
-
-    fn count_publications(&self) -> Result<usize, StoreError> {
-        self.read(|db| count(db, "SELECT count(*) FROM publications"))
     }
 
     fn read_entry(&self, row: &Row<'_>) -> rusqlite::Result<Entry> {
@@ -446,8 +462,9 @@ impl Store {
     }
 }
 
-fn count(db: &Connection, sql: &str) -> rusqlite::Result<usize> {
-    db.query_row(sql, [], |row| row.get::<_, i64>(0)).map(|n| usize::try_from(n).unwrap_or_default())
+fn count_publications(db: &Connection) -> rusqlite::Result<usize> {
+    let count: i64 = db.prepare_cached("SELECT count(*) FROM publications")?.query_row([], |row| row.get(0))?;
+    Ok(usize::try_from(count).unwrap_or_default())
 }
 
 /// A publication as in the database.

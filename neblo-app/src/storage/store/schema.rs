@@ -189,6 +189,19 @@ pub(super) const MIGRATIONS: &[&str] = &[
     CREATE INDEX downloads_by_state ON downloads (state);
     CREATE INDEX publications_by_source ON publications (coalesce(real_path, original, path));
 ",
+    "
+    -- With these, work on one publication reads no others. Earlier rows have their name only in their metadata.
+    ALTER TABLE publications ADD COLUMN name TEXT;
+    DROP INDEX publications_by_root;
+    CREATE INDEX publications_by_root ON publications (root, name);
+    CREATE INDEX publications_by_copy ON publications (copy) WHERE copy IS NOT NULL;
+    CREATE INDEX withdrawals_by_owner ON withdrawals (owner);
+    -- The revocations that travel as posts. Earlier releases kept all of them in one setting.
+    CREATE TABLE posted_revocations (digits TEXT PRIMARY KEY, state TEXT NOT NULL) STRICT;
+    INSERT OR IGNORE INTO posted_revocations SELECT key, value
+        FROM json_each((SELECT value FROM settings WHERE key = 'revocations for a batch' AND json_valid(value)));
+    DELETE FROM settings WHERE key = 'revocations for a batch' AND json_valid(value);
+",
 ];
 
 /// The first schema that names the node's own copies by relative paths.

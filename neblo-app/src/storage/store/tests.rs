@@ -119,6 +119,27 @@ fn a_database_of_version_0_1_keeps_its_publications_with_their_files() {
 }
 
 #[test]
+fn a_database_of_release_0_2_6_keeps_its_revocations_for_a_batch_and_finds_its_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = Connection::open(dir.path().join(FILE_NAME)).unwrap();
+    schema::MIGRATIONS[..14].iter().for_each(|step| db.execute_batch(step).unwrap());
+    db.pragma_update(None, "user_version", 14).unwrap();
+    let state = r#"{"last_day":7,"allow_weak":false,"is_held":true,"untold":["keeper"]}"#;
+    let setting = format!(r#"{{"a1":{state},"b2":{state}}}"#);
+    db.execute("INSERT INTO settings VALUES ('revocations for a batch', ?)", [setting]).unwrap();
+    let sql =
+        "INSERT INTO publications (root, path, mtime_ns, disk_len, metadata, secret_key, expiry_day, created, state)
+               VALUES (zeroblob(32), x'2f61', 0, 1, ?, zeroblob(32), 0, 0, 1)";
+    db.execute(sql, [Metadata::file("a.txt".into(), [0; 32], 1).encode().unwrap()]).unwrap();
+    drop(db);
+    let store = Store::open(dir.path()).unwrap();
+    let expected = ["a1", "b2"].map(|digits| (digits.to_owned(), state.to_owned()));
+    assert_eq!(store.list_posted_revocations().unwrap(), expected);
+    assert_eq!(store.setting("revocations for a batch").unwrap(), None);
+    assert_eq!(["a.txt", "b.txt"].map(|name| store.publications_named(&[0; 32], name).unwrap().len()), [1, 0]);
+}
+
+#[test]
 fn content_shared_with_a_removed_publication_is_still_used() {
     let (_dir, store) = open();
     let row = store.put_publication(&publication([1; 32]), &[entry("x", [3; 32]), entry("y", [4; 32])]).unwrap();

@@ -20,7 +20,7 @@ pub(crate) struct Withdrawal {
 pub(super) fn adopt_key(db: &rusqlite::Connection, publication: &Publication) -> rusqlite::Result<()> {
     let sql = "DELETE FROM withdrawals
                WHERE owner = ?1 AND NOT EXISTS (SELECT 1 FROM publications WHERE id = ?2 AND secret_key = ?1)";
-    db.execute(sql, params![&publication.secret_key[..], publication.row]).map(drop)
+    db.prepare_cached(sql)?.execute(params![&publication.secret_key[..], publication.row]).map(drop)
 }
 
 impl Store {
@@ -30,9 +30,10 @@ impl Store {
             let sql =
                 "INSERT OR REPLACE INTO withdrawals (secret_key, owner, expiry_day, allow_weak) VALUES (?, ?, ?, ?)";
             for key in secret_keys {
-                tx.execute(sql, params![&key[..], &of.secret_key[..], of.expiry_day, of.allow_weak])?;
+                tx.prepare_cached(sql)?.execute(params![&key[..], &of.secret_key[..], of.expiry_day, of.allow_weak])?;
             }
-            tx.execute("DELETE FROM withdrawals WHERE id <= last_insert_rowid() - ?", [MAX_WITHDRAWALS]).map(drop)
+            let sql = "DELETE FROM withdrawals WHERE id <= (SELECT max(id) FROM withdrawals) - ?";
+            tx.prepare_cached(sql)?.execute([MAX_WITHDRAWALS]).map(drop)
         })
     }
 

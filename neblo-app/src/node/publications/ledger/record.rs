@@ -166,6 +166,11 @@ impl Record {
         is_whole && !is_revoked && !self.have_previews_failed && self.may_show_news()
     }
 
+    /// Returns whether the ledger has asked for a deposit, and none has ended since.
+    pub(crate) fn awaits_deposit(&self) -> bool {
+        self.deposits.is_running
+    }
+
     /// Returns whether it has no row, because keepers have it.
     pub(crate) fn is_kept(&self) -> bool {
         self.kept.is_some() && !self.version.is_unreadable

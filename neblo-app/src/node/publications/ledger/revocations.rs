@@ -30,7 +30,7 @@ impl Step<'_> {
         // No holder takes the posts of a removed member.
         let may_post = *self.at.attendance != Attendance::Removed;
         if let Some(later) = lessor.later.filter(|_| may_post) {
-            let is_unseen = leases.iter().all(|listed| listed.lease.id.key != lessor.key);
+            let is_unseen = leases.rows_with_key(lessor.key).next().is_none();
             let delay = |row: RevocationRow| DelayedRevocation {
                 allow_weak: later.allow_weak,
                 untold: if leases.is_listed(row.id) { BTreeSet::new() } else { lessor.deposited_at.clone() },

@@ -20,9 +20,9 @@ pub(crate) struct UrgentRevocations {
 }
 
 impl UrgentRevocations {
-    /// Returns whether they take along the revocations that wait under this key. Earlier versions must not stay listed until the batch.
-    pub(crate) fn hastens(&self, key: LeaseKey) -> bool {
-        self.ending.is_some() && key == self.lessor.key
+    /// Returns the key whose waiting revocations they take along. Earlier versions must not stay listed until the batch.
+    pub(crate) fn find_hastened_key(&self) -> Option<LeaseKey> {
+        self.ending.map(|_| self.lessor.key)
     }
 
     /// Lists its rows, and those that replace the `hastened` ones.
