@@ -112,6 +112,15 @@ const problems = new Map();
 /** The action at each place. It looks busy until the page has the new state, but the user can act again as soon as it `isDone`. */
 const running = new Map();
 
+/** The last poll after an action, and the one that waits for it. */
+let [lastPoll, nextPoll] = [Promise.resolve(), null];
+
+/** Actions that end during one poll share the next, because sharing hundreds of drafts would else fetch all lists for each. */
+function pollAfterAction() {
+  const begin = () => ((nextPoll = null), (lastPoll = poll()));
+  return (nextPoll ??= lastPoll.then(begin, begin));
+}
+
 /** Does what the user asked for. A view shows a failure at its `place`, until the next try. */
 export async function act(place, work) {
   if (running.get(place)?.isDone === false) return;
@@ -125,7 +134,7 @@ export async function act(place, work) {
     if (problem.code !== 'interrupted') problems.set(place, problem);
   }
   action.isDone = true;
-  await poll();
+  await pollAfterAction();
   if (running.get(place) === action) running.delete(place);
   redraw();
 }
