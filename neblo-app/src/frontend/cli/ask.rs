@@ -12,6 +12,8 @@ use crate::{
     problem::{Code, Problem},
 };
 
+pub(super) const LOOKING_FOR_COPIES: &str = "looking for other copies";
+
 /// An answer to a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Answered {
@@ -46,7 +48,11 @@ impl Env {
         orders: &api::PlannedOrders,
     ) -> Result<(), Problem> {
         let asking = client.post::<Vec<String>>("/v1/last-copies", orders);
-        let names = self.say_if_slow("looking for other copies", asking).await?;
+        self.confirm_loss(&self.say_if_slow(LOOKING_FOR_COPIES, asking).await?)
+    }
+
+    /// Does the same with the names that the node has given.
+    pub(super) fn confirm_loss(&self, names: &[String]) -> Result<(), Problem> {
         if names.is_empty() {
             return Ok(());
         }

@@ -2,11 +2,31 @@
 
 use std::fmt::Display;
 
+use futures::stream::{self, BoxStream, StreamExt};
+
 use crate::{
     formats::codes::hide_codes,
     frontend::output::Output,
     problem::{Code, Problem},
 };
+
+/// Most calls that a command has under way. They share round trips to the leader, and syncs of the database.
+const MAX_CALLS: usize = 64;
+/// Targets for each call under way.
+const TARGETS_PER_CALL: usize = 8;
+
+/// Returns how many of so many targets the node gets at once. A few go one after the other, so that lists keep their order.
+pub(super) fn count_calls_at_once(targets: usize) -> usize {
+    (targets / TARGETS_PER_CALL).clamp(1, MAX_CALLS)
+}
+
+/// Runs so many calls at once, and yields their results in the order of the calls.
+pub(super) fn run_in_order<'a, F: Future<Output: Send> + Send + 'a>(
+    calls: impl Iterator<Item = F> + Send + 'a,
+    at_once: usize,
+) -> BoxStream<'a, F::Output> {
+    stream::iter(calls).buffered(at_once).boxed()
+}
 
 /// Counts the targets of a command that are done, and reports those that fail.
 #[derive(Debug)]

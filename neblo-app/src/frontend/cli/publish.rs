@@ -11,23 +11,32 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use futures::StreamExt;
 use neblo_platform::paths::{is_pipe, is_process_path};
 use tokio::io::AsyncRead;
 
-use super::{Env, absolute, batch::Batch, input::explain_unreadable};
+use super::{
+    Env, absolute,
+    batch::{Batch, count_calls_at_once, run_in_order},
+    input::explain_unreadable,
+};
 use crate::{
     formats::{codes::link::to_short, metadata::check_tag, paths::extract_path},
     frontend::{
         api::{
-            Client, FileId, Lines, ListedPublication, Publication, PublicationState, PublishEvent, PublishRequest,
-            Status, cut_off, explain_partial_catalogue,
+            Client, FileId, Lines, ListedPublication, Publication, PublicationFilter, PublicationState, PublishEvent,
+            PublishRequest, Status, cut_off, explain_partial_catalogue,
         },
         progress_bar::create_bar,
     },
     model::write_hint,
     problem::{Code, NextStep, Problem},
     storage::traces::{describe_refused, list_examples},
+    tasks,
 };
+
+/// Longer files, and folders, are published one after the other. A disk reads them fastest that way, and each shows its progress.
+const MAX_SMALL_FILE: u64 = 16 << 20;
 
 /// Publish files and folders, and print their links
 ///
@@ -142,6 +151,39 @@ enum Source {
     Stream(Box<dyn AsyncRead + Send + Unpin>),
 }
 
+/// One path to publish.
+#[derive(Clone)]
+struct Order {
+    path: PathBuf,
+    options: PublishRequest,
+    is_small_file: bool,
+}
+
+impl Order {
+    /// Gives it to the node, which works on it while nobody reads its events.
+    async fn send(self, client: Client) -> Result<Lines<PublishEvent>, Problem> {
+        let Self { path, options, .. } = self;
+        if options.again {
+            return client.lines("/v1/publish", &options).await;
+        }
+        match open(&path).await? {
+            Source::InPlace(path, file) => {
+                client.lines("/v1/publish", &PublishRequest { path, file: Some(file), ..options }).await
+            }
+            Source::Stream(_) if options.follow => {
+                Err(Problem::usage(format!("{} cannot change later", path.display()))
+                    .hint("leave out --follow, or name a file or folder"))
+            }
+            Source::Stream(input) => {
+                let own_name = path.file_name().filter(|_| !is_stdin(&path) && !is_process_path(&path));
+                let name = options.name.clone().or(own_name.map(|name| name.to_string_lossy().into_owned()));
+                let options = PublishRequest { name, copies: false, listed: false, moved: false, ..options };
+                client.publish_bytes(&options, input).await
+            }
+        }
+    }
+}
+
 impl Publish {
     pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
         self.paths = self.paths.into_iter().map(extract_path).collect();
@@ -157,15 +199,13 @@ impl Publish {
         if self.unlisted {
             check_unlisted(&client).await?;
         }
+        let orders = if self.changed { self.list_changed(env, &client).await? } else { self.list_named() };
         let mut done = Vec::new();
-        let published = match self.changed {
-            true => self.publish_changed(env, &client, &mut done).await,
-            false => self.publish_all(env, &client, &mut done).await,
-        };
+        let published = self.publish_all(env, &client, &orders, &mut done).await;
         if env.out.interactive() && done.iter().any(|it| it.is_cleaned) {
             env.out.say("note: others get your files without places, names and cameras; your own stay as they are");
         }
-        let links: Vec<_> = done.iter().map(|it| it.link.clone()).collect();
+        let links: BTreeSet<_> = done.iter().map(|it| it.link.clone()).collect();
         if !links.is_empty() && (self.later || has_any_for_later(&client).await) {
             later::report_batch(env, &client, &links).await?;
         }
@@ -175,20 +215,38 @@ impl Publish {
         published.and_then(|()| check_whole(&done))
     }
 
-    /// Publishes all paths, and adds them to `done`.
-    async fn publish_all(&self, env: &Env, client: &Client, done: &mut Vec<Publication>) -> Result<(), Problem> {
+    /// Publishes all paths, and adds them to `done`. It prints their links in the order of the paths.
+    async fn publish_all(
+        &self,
+        env: &Env,
+        client: &Client,
+        orders: &[Order],
+        done: &mut Vec<Publication>,
+    ) -> Result<(), Problem> {
         let mut warned = BTreeSet::new();
-        let mut batch = Batch::new(env.out, self.paths.len());
-        for path in &self.paths {
-            let published = self.publish(env, client, path, &mut warned).await.map(|it| done.push(it));
-            batch.record(path.display(), published)?;
+        let mut batch = Batch::new(env.out, orders.len());
+        let at_once = count_calls_at_once(orders.len());
+        for together in Vec::from_iter(orders.chunk_by(|one, next| one.is_small_file && next.is_small_file)) {
+            let send = |order: &Order| tasks::spawn(order.clone().send(client.clone()));
+            let mut sent = run_in_order(together.iter().map(send), at_once);
+            for order in together {
+                let Some(events) = sent.next().await else { break };
+                let published = async {
+                    let publication = show(env, events??, &mut warned).await?;
+                    self.print(env, client, &publication).await?;
+                    done.push(publication);
+                    Ok(())
+                };
+                batch.record(order.path.display(), published.await)?;
+            }
         }
-        batch.finish("published", "see the messages above, then publish the others")
+        let next =
+            if self.changed { "see the messages above" } else { "see the messages above, then publish the others" };
+        batch.finish("published", next)
     }
 
-    /// Publishes all that has changed, as it is now.
-    async fn publish_changed(&self, env: &Env, client: &Client, done: &mut Vec<Publication>) -> Result<(), Problem> {
-        let warned = &mut BTreeSet::new();
+    /// Lists all that has changed, to publish it as it is now.
+    async fn list_changed(&self, env: &Env, client: &Client) -> Result<Vec<Order>, Problem> {
         // The node looks into folders only every few minutes.
         let checking = client.post::<()>("/v1/publications/check", &());
         env.say_if_slow("looking for changes", checking).await?;
@@ -200,31 +258,21 @@ impl Publish {
         } else if changed.is_empty() {
             env.out.say("nothing that you share has changed");
         }
-        let mut batch = Batch::new(env.out, changed.len());
-        for listed in &changed {
-            let options = PublishRequest {
+        let describe = |listed: &ListedPublication| Order {
+            path: listed.source_path().into(),
+            options: PublishRequest {
                 path: listed.source_path().to_owned(),
                 name: Some(listed.publication.name.clone()),
                 allow_weak: self.allow_weak,
                 again: true,
                 ..PublishRequest::default()
-            };
-            let published = async {
-                let events = client.lines("/v1/publish", &options).await?;
-                show(env, events, warned).await.inspect(|it| print(env, it)).map(|it| done.push(it))
-            };
-            batch.record(listed.source_path(), published.await)?;
-        }
-        batch.finish("published", "see the messages above")
+            },
+            is_small_file: !listed.publication.collection && listed.publication.size <= MAX_SMALL_FILE,
+        };
+        Ok(changed.iter().map(describe).collect())
     }
 
-    async fn publish(
-        &self,
-        env: &Env,
-        client: &Client,
-        path: &Path,
-        warned: &mut BTreeSet<String>,
-    ) -> Result<Publication, Problem> {
+    fn list_named(&self) -> Vec<Order> {
         let Self { follow, hidden, secrets, allow_weak, clean, no_clean, no_dates, dates, listed, moved, .. } = *self;
         let Self { no_copies, copies, unlisted, .. } = *self;
         let options = PublishRequest {
@@ -233,42 +281,39 @@ impl Publish {
             allow_weak,
             hidden,
             secrets,
+            follow,
             clean,
             no_clean,
             keep_time: (self.keep_time || self.no_keep_time).then_some(self.keep_time),
             no_dates,
             dates,
             no_copies,
+            copies,
             unlisted,
+            listed,
+            moved,
             later: (self.later || self.now).then_some(self.later),
             ..PublishRequest::default()
         };
-        let events = match open(path).await? {
-            Source::InPlace(path, file) => {
-                let options = PublishRequest { path, file: Some(file), follow, copies, listed, moved, ..options };
-                client.lines("/v1/publish", &options).await?
-            }
-            Source::Stream(_) if self.follow => {
-                return Err(Problem::usage(format!("{} cannot change later", path.display()))
-                    .hint("leave out --follow, or name a file or folder"));
-            }
-            Source::Stream(input) => {
-                let own_name = path.file_name().filter(|_| !is_stdin(path) && !is_process_path(path));
-                let name = self.name.clone().or(own_name.map(|name| name.to_string_lossy().into_owned()));
-                client.publish_bytes(&PublishRequest { name, ..options }, input).await?
-            }
-        };
-        let publication = show(env, events, warned).await?;
-        let listed: Vec<ListedPublication> =
-            if self.follow { client.get("/v1/publications").await? } else { Vec::new() };
+        let describe =
+            |path: &PathBuf| Order { path: path.clone(), options: options.clone(), is_small_file: is_small_file(path) };
+        self.paths.iter().map(describe).collect()
+    }
+
+    async fn print(&self, env: &Env, client: &Client, publication: &Publication) -> Result<(), Problem> {
+        let mut listed: Vec<ListedPublication> = Vec::new();
+        if self.follow {
+            let filter = PublicationFilter { link: Some(publication.link.clone()), ..PublicationFilter::default() };
+            listed = client.post("/v1/publications/find", &filter).await?;
+        }
         match listed.into_iter().find(|it| it.publication.link == publication.link) {
             Some(listed) => {
                 let listed = ListedPublication { publication: publication.clone(), ..listed };
                 env.out.data(&listed, |it| it.share_link.clone());
             }
-            None => print(env, &publication),
+            None => env.out.data(publication, |publication| to_short(&publication.link)),
         }
-        Ok(publication)
+        Ok(())
     }
 }
 
@@ -296,10 +341,6 @@ async fn check_unlisted(client: &Client) -> Result<(), Problem> {
     }
 }
 
-fn print(env: &Env, publication: &Publication) {
-    env.out.data(publication, |publication| to_short(&publication.link));
-}
-
 /// Whether a source has changed, but can be published as it is now.
 pub(super) fn has_changed(
     ListedPublication { publication, drive_silent, has_new_files, .. }: &ListedPublication,
@@ -314,6 +355,10 @@ pub(super) fn has_changed(
 
 fn is_stdin(path: &Path) -> bool {
     path.as_os_str() == "-"
+}
+
+fn is_small_file(path: &Path) -> bool {
+    !is_stdin(path) && path.metadata().is_ok_and(|found| found.is_file() && found.len() <= MAX_SMALL_FILE)
 }
 
 /// Opens the exact file that the user sees at `path`.

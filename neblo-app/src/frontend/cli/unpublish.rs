@@ -3,11 +3,13 @@
 use std::path::Path;
 
 use clap::Args;
+use futures::StreamExt;
 use neblo_platform::shell::END_OF_INPUT;
 
 use super::{
     Env, absolute,
-    batch::Batch,
+    ask::LOOKING_FOR_COPIES,
+    batch::{Batch, count_calls_at_once, run_in_order},
     connect::read_service,
     data_dir::read_network,
     expose,
@@ -24,7 +26,8 @@ use crate::{
         units::describe_day,
     },
     frontend::api::{
-        KeptCause, ListedPublication, PlannedOrders, Publication, StillKept, UnpublishRequest, Unpublished,
+        Client, KeptCause, ListedPublication, PlannedOrders, Publication, PublicationFilter, StillKept,
+        UnpublishRequest, Unpublished,
     },
     problem::{Code, Problem},
 };
@@ -50,35 +53,84 @@ pub(super) struct Unpublish {
     now: bool,
 }
 
+/// What a target means to its node.
+enum Meaning {
+    Publications {
+        links: Vec<String>,
+        last_copies: Vec<String>,
+    },
+    /// The link of an exposed port.
+    Service(String),
+    /// No publication has this name, as the problem says. It may be a port.
+    Unknown(Problem),
+}
+
 impl Unpublish {
     pub(super) async fn run(mut self, env: &Env) -> Result<(), Problem> {
         if self.targets == ["-"] {
             let asking = &format!("type names or paste links, one per line, then press {END_OF_INPUT}");
             self.targets = read_input(env.out, asking, usize::MAX).await?;
         }
+        let at_once = count_calls_at_once(self.targets.len());
+        let looking = run_in_order(self.targets.iter().map(|text| look_up(env, text)), at_once);
+        let meanings: Vec<_> = env.say_if_slow(LOOKING_FOR_COPIES, looking.collect()).await;
+        let mut names = Vec::new();
+        for (_, meaning) in meanings.iter().flatten() {
+            if let Meaning::Publications { last_copies, .. } = meaning {
+                names.extend_from_slice(last_copies);
+            }
+        }
+        env.confirm_loss(&names)?;
+
+        // Each revocation for a batch is a post, and the node sends those one after the other.
+        let at_once = if self.later { 1 } else { at_once };
+        let targets = self.targets.iter().zip(meanings);
+        let mut results = run_in_order(targets.map(|(text, meaning)| self.end(env, text, meaning)), at_once);
         let mut batch = Batch::new(env.out, self.targets.len());
-        let mut published = None;
         for text in &self.targets {
-            let withdrawn = withdraw(env, text, (self.later || self.now).then_some(self.later), &mut published).await;
-            batch.record(text, withdrawn)?;
+            let Some(result) = results.next().await else { break };
+            if let Ok(Some(unpublished)) = &result {
+                print(env, unpublished);
+            }
+            batch.record(text, result.map(drop))?;
         }
         batch.finish("unpublished", "see the messages above")
     }
+
+    /// Ends what a target means. Returns `None` for a port, which has printed its own result.
+    async fn end(
+        &self,
+        env: &Env,
+        text: &str,
+        meaning: Result<(Client, Meaning), Problem>,
+    ) -> Result<Option<Unpublished>, Problem> {
+        let (client, meaning) = meaning?;
+        let links = match meaning {
+            Meaning::Publications { links, .. } => links,
+            Meaning::Service(link) => return expose::stop(env, &client, link).await.map(|()| None),
+            Meaning::Unknown(problem) => {
+                return if expose::stop_typed(env, &client, text).await? { Ok(None) } else { Err(problem) };
+            }
+        };
+        let later = (self.later || self.now).then_some(self.later);
+        let (mut unpublished, mut still_kept) = (Vec::new(), Vec::new());
+        for target in links {
+            let result: Unpublished = client.post("/v1/unpublish", &UnpublishRequest { target, later }).await?;
+            unpublished.extend(result.unpublished);
+            still_kept.extend(result.still_kept);
+        }
+        Ok(Some(Unpublished { unpublished, still_kept }))
+    }
 }
 
-/// Withdraws the file, folder or service that `text` names. `published` caches the node's list, which may have
-/// thousands of entries.
-async fn withdraw(
-    env: &Env,
-    text: &str,
-    later: Option<bool>,
-    published: &mut Option<Vec<Publication>>,
-) -> Result<(), Problem> {
+/// Finds the file, folder or service that `text` names, and its node. It changes nothing.
+async fn look_up(env: &Env, text: &str) -> Result<(Client, Meaning), Problem> {
     let link = read_service(text);
     if link.is_ok() || ConnectLink::is_meant(text) {
         let link = link?;
         let client = link.network.as_ref().map_or_else(|| env.client(), |network| env.client_for(network))?;
-        return expose::stop(env, &client, link.to_link(&read_network(client.data_dir())).to_string()).await;
+        let link = link.to_link(&read_network(client.data_dir())).to_string();
+        return Ok((client, Meaning::Service(link)));
     }
     let own = match FollowLink::find(text)? {
         Some(link) => Some(find_followed(env, &link).await?),
@@ -89,45 +141,42 @@ async fn withdraw(
         Ok(Target::Link(link)) => env.client_for(&link.network)?,
         _ => env.client()?,
     };
-    let targets = match target {
+    let links = match target {
         Ok(target) => vec![target.to_string()],
         Err(wrong) if text.trim_start().starts_with("neblo:") => return Err(wrong),
-        Err(_) => {
-            if published.is_none() {
-                let listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
-                // The user knows a cleaned copy by the path of its original.
-                let spell = |it: ListedPublication| {
-                    let original = it.original.map(|path| Publication { path, ..it.publication.clone() });
-                    original.unwrap_or(it.publication)
-                };
-                *published = Some(listed.into_iter().map(spell).collect());
-            }
-            match find(published.as_deref().unwrap_or_default(), text) {
-                Err(problem) if problem.code == Code::NotFound => {
-                    let has_stopped = expose::stop_typed(env, &client, text).await?;
-                    return if has_stopped { Ok(()) } else { Err(problem) };
-                }
-                found => found?,
-            }
-        }
+        Err(_) => match find(&list_candidates(&client, text).await?, text) {
+            Err(problem) if problem.code == Code::NotFound => return Ok((client, Meaning::Unknown(problem))),
+            found => found?,
+        },
     };
-    env.ask_about_last_copies(&client, &PlannedOrders { unpublish: targets.clone(), ..PlannedOrders::default() })
-        .await?;
-    let (mut unpublished, mut still_kept) = (Vec::new(), Vec::new());
-    for target in targets {
-        let result: Unpublished = client.post("/v1/unpublish", &UnpublishRequest { target, later }).await?;
-        unpublished.extend(result.unpublished);
-        still_kept.extend(result.still_kept);
+    let orders = PlannedOrders { unpublish: links.clone(), ..PlannedOrders::default() };
+    let last_copies = client.post("/v1/last-copies", &orders).await?;
+    Ok((client, Meaning::Publications { links, last_copies }))
+}
+
+/// Lists the publications that a path or a name may mean.
+async fn list_candidates(client: &Client, text: &str) -> Result<Vec<Publication>, Problem> {
+    let path = absolute(Path::new(text)).ok();
+    let by_path = list_matching(client, PublicationFilter { path, ..PublicationFilter::default() }).await?;
+    if !find_at_path(&by_path, text).is_empty() {
+        return Ok(by_path);
     }
-    if let Some(published) = published {
-        published.retain(|it| unpublished.iter().all(|gone| gone.link != it.link));
-    }
-    env.out.data(&Unpublished { unpublished, still_kept }, |result| {
+    let name = Some(text.trim_end_matches('/').to_owned());
+    list_matching(client, PublicationFilter { name, ..PublicationFilter::default() }).await
+}
+
+async fn list_matching(client: &Client, filter: PublicationFilter) -> Result<Vec<Publication>, Problem> {
+    let listed: Vec<ListedPublication> = client.post("/v1/publications/find", &filter).await?;
+    // The user knows a cleaned copy by the path of its original.
+    Ok(listed.into_iter().map(|it| Publication { path: it.source_path().to_owned(), ..it.publication }).collect())
+}
+
+fn print(env: &Env, result: &Unpublished) {
+    env.out.data(result, |result| {
         let by_whom = if result.still_kept.is_empty() { "" } else { " by this computer" };
         let names = result.unpublished.iter().map(|it| format!("no longer offered{by_whom}: {}", it.name));
         names.chain(result.still_kept.iter().map(describe_kept)).collect::<Vec<_>>().join("\n")
     });
-    Ok(())
 }
 
 fn describe_kept(StillKept { name, last_day, cause, reason }: &StillKept) -> String {
@@ -149,20 +198,23 @@ fn describe_kept(StillKept { name, last_day, cause, reason }: &StillKept) -> Str
 
 /// Finds the plain link of the version that this node shares under a `neblo-follow:` link.
 async fn find_followed(env: &Env, link: &FollowLink) -> Result<String, Problem> {
-    let all: Vec<ListedPublication> = env.client_for(&link.network)?.get("/v1/publications").await?;
-    let found = all.into_iter().rfind(|it| it.follow_link == Some(link.to_string()));
-    found.map(|it| it.publication.link).ok_or_else(|| {
+    let filter = PublicationFilter { link: Some(link.to_string()), ..PublicationFilter::default() };
+    list_matching(&env.client_for(&link.network)?, filter).await?.pop().map(|it| it.link).ok_or_else(|| {
         Problem::new(Code::NotFound, "this node does not publish that").hint("`neblo list` shows what it publishes")
     })
+}
+
+fn find_at_path(all: &[Publication], text: &str) -> Vec<String> {
+    let path = absolute(Path::new(text)).unwrap_or_default();
+    // A path that release 0.1 has stored may have `..`.
+    let is_there = |it: &Publication| absolute(Path::new(&it.path)).is_ok_and(|it| Path::new(&it) == Path::new(&path));
+    all.iter().filter(|it| is_there(it)).map(|it| it.link.clone()).collect()
 }
 
 /// Finds the links of a publication by its path, or else by its name. A folder has several links if it was published,
 /// changed and published again.
 fn find(all: &[Publication], text: &str) -> Result<Vec<String>, Problem> {
-    let path = absolute(Path::new(text)).unwrap_or_default();
-    // A path that release 0.1 has stored may have `..`.
-    let is_there = |it: &Publication| absolute(Path::new(&it.path)).is_ok_and(|it| Path::new(&it) == Path::new(&path));
-    let at_path: Vec<_> = all.iter().filter(|it| is_there(it)).map(|it| it.link.clone()).collect();
+    let at_path = find_at_path(all, text);
     if !at_path.is_empty() {
         return Ok(at_path);
     }

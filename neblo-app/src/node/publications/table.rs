@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, PathBuf};
 
-use neblo_behaviour::swarm::{Offer, OfferState, PublicationId};
+use neblo_behaviour::internal::{Offer, OfferState, PublicationId};
 use tokio::sync::watch;
 
 use super::ledger::{Record, Version};

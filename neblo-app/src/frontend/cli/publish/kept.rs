@@ -1,5 +1,6 @@
 //! `neblo publish --wait-kept`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -37,12 +38,12 @@ fn explain(name: &str, answer: Option<KeeperAnswer>) -> Problem {
 }
 
 /// Waits until another computer has a copy of each of these publications, or of its next version.
-pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &[String]) -> Result<(), Problem> {
-    let (mut paths, mut said) = (Vec::new(), "");
+pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &BTreeSet<String>) -> Result<(), Problem> {
+    let (mut paths, mut said) = (BTreeSet::<String>::new(), "");
     let (mut last_answer, mut since, mut sent_for) = (None, Instant::now(), Duration::ZERO);
     loop {
         let mut listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
-        let is_new_version = |it: &ListedPublication| it.follow && paths.iter().any(|path| path == it.source_path());
+        let is_new_version = |it: &ListedPublication| it.follow && paths.contains(it.source_path());
         listed.retain(|it| links.contains(&it.publication.link) || is_new_version(it));
         paths = listed.iter().map(|it| it.source_path().to_owned()).collect();
         if listed.is_empty() {

@@ -1,5 +1,6 @@
 //! The end of `neblo publish --later`: waits for the thumbnails, and says when the publication appears.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::{
@@ -14,7 +15,7 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Reports on those of these publications that wait for a batch.
-pub(super) async fn report_batch(env: &Env, client: &Client, links: &[String]) -> Result<(), Problem> {
+pub(super) async fn report_batch(env: &Env, client: &Client, links: &BTreeSet<String>) -> Result<(), Problem> {
     let waiting = async {
         loop {
             let mut listed: Vec<ListedPublication> = client.get("/v1/publications").await?;

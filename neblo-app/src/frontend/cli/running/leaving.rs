@@ -1,5 +1,8 @@
 //! Takes all publications back before a node leaves its circle for good.
 
+use futures::TryStreamExt;
+
+use super::super::batch::{count_calls_at_once, run_in_order};
 use crate::{
     formats::units::describe_day,
     frontend::api::{
@@ -23,16 +26,19 @@ pub(super) async fn take_all_back(
         let kept = listed.iter().filter_map(|it| Some((it.publication.name.clone(), it.kept_until?)));
         return if is_forced { Ok(()) } else { refuse_if_kept(kept.collect(), WAIT) };
     }
-    let mut kept = Vec::new();
-    for it in listed {
-        let request = UnpublishRequest { target: it.publication.link.clone(), later: it.later.then_some(false) };
-        kept.extend(client.post::<Unpublished>("/v1/unpublish", &request).await?.still_kept);
-    }
+    let ending = run_in_order(listed.iter().map(|it| take_back(client, it)), count_calls_at_once(listed.len()));
+    let results: Vec<_> = ending.try_collect().await?;
+    let kept: Vec<_> = results.into_iter().flat_map(|result| result.still_kept).collect();
     let hint = match kept.iter().any(|it| it.cause == KeptCause::NotTold) {
         true => WAIT,
         false => "this node cannot take that copy back; ask the keeper to refuse it",
     };
     refuse_if_kept(kept.into_iter().filter(|_| !is_forced).map(|it| (it.name, it.last_day)).collect(), hint)
+}
+
+async fn take_back(client: &Client, listed: &ListedPublication) -> Result<Unpublished, Problem> {
+    let request = UnpublishRequest { target: listed.publication.link.clone(), later: listed.later.then_some(false) };
+    client.post("/v1/unpublish", &request).await
 }
 
 /// Fails if copies for others lie on a disk that is missing. After leaving, nobody would delete them.

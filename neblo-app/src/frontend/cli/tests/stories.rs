@@ -12,6 +12,7 @@ mod following;
 mod friends;
 pub(crate) mod harness;
 mod keepers;
+mod many;
 mod paper;
 mod seeds;
 mod versions;
