@@ -1,6 +1,6 @@
 //! This peer's publications, and their state at the leader.
 //!
-//! There may be very many. So each step looks up only those that it needs: by time, or by registration.
+//! There may be very many. So each step looks up only those that it needs: by time, registration or command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -181,6 +181,7 @@ impl Publication {
 pub(super) struct Publications {
     by_id: BTreeMap<PublicationId, Publication>,
     by_registration: BTreeMap<[u8; 16], PublicationId>,
+    by_token: BTreeMap<Token, PublicationId>,
     schedule: BTreeSet<Due>,
     /// Number of those that a leader has stored.
     stored: usize,
@@ -213,6 +214,11 @@ impl Publications {
         self.by_registration.get(registration).copied()
     }
 
+    /// Finds the publication for which this command waits.
+    pub(super) fn find_awaited(&self, token: Token) -> Option<PublicationId> {
+        self.by_token.get(&token).copied()
+    }
+
     /// Returns the publications to announce over this path, or those to renew, the earliest first.
     pub(super) fn due(&self, purpose: Purpose, renews: bool) -> impl Iterator<Item = &Due> {
         let first = Due { purpose, renews, at: Time(0), id: PublicationId([0; 32]) };
@@ -228,6 +234,7 @@ impl Publications {
         self.stored += usize::from(publication.is_stored());
         self.schedule.extend(publication.due(id));
         self.by_registration.extend(publication.registrations().map(|registration| (registration, id)));
+        self.by_token.extend(publication.tokens.iter().map(|token| (*token, id)));
         self.by_id.insert(id, publication);
     }
 
@@ -236,6 +243,7 @@ impl Publications {
         self.stored -= usize::from(publication.is_stored());
         publication.due(id).for_each(|due| _ = self.schedule.remove(&due));
         publication.registrations().for_each(|registration| _ = self.by_registration.remove(&registration));
+        publication.tokens.iter().for_each(|token| _ = self.by_token.remove(token));
         Some(publication)
     }
 
@@ -253,7 +261,7 @@ impl Publications {
         Some(result)
     }
 
-    /// Changes all publications, but not their registrations.
+    /// Changes all publications, but not their registrations or commands.
     pub(super) fn change_all(&mut self, act: impl FnMut(&mut Publication)) {
         self.by_id.values_mut().for_each(act);
         self.schedule = self.by_id.iter().flat_map(|(id, publication)| publication.due(*id)).collect();

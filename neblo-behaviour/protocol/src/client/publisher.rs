@@ -207,8 +207,7 @@ impl<P: Peer> Client<P> {
     /// The application then counts the publication as not announced. So the client withdraws it, unless a leader already holds it
     /// or another command waits.
     pub(super) fn cancel_announcement(&mut self, ctx: &mut ClientCtx<'_, P>, token: Token) {
-        let waiting = self.publications.iter().find(|(_, publication)| publication.tokens.contains(&token));
-        let Some(id) = waiting.map(|(id, _)| id) else { return };
+        let Some(id) = self.publications.find_awaited(token) else { return };
         let is_unwanted = self.publications.change(id, |publication| {
             publication.tokens.retain(|waiting| *waiting != token);
             publication.tokens.is_empty() && publication.stage == Stage::Announcing
