@@ -8,7 +8,7 @@ import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
 import { act, findProblem, isRunning, nameNetwork, redraw, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
-import { button, confirmLoss, facts, fileName, iconButton, problemAt, row, toggle } from '../widgets.js';
+import { STEP, button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
 
 /** Most files, and most bytes, in one request. A longer file has a request of its own. */
 const [BATCH_FILES, BATCH_BYTES] = [250, 4 << 20];
@@ -17,6 +17,7 @@ const AT_ONCE = 3;
 
 const words = texts.drafts;
 let drafts = [];
+const list = { shown: STEP };
 let count = 0;
 /** The node's warnings about what is shared now, until the user closes them. */
 let notes = [];
@@ -241,6 +242,7 @@ export function draftsSection() {
       h('div.title', {},
         h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead(nameNetwork()))),
         ready.length > 1 && button(words.shareAll(ready.length), () => ready.forEach(publish), { key: 'all', look: 'main' })),
-      h('ul.list', {}, drafts.map(draftRow))),
+      h('ul.list', {}, drafts.slice(0, list.shown).map(draftRow)),
+      moreOnScroll(list, drafts.length)),
   ];
 }

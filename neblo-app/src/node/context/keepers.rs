@@ -115,7 +115,7 @@ impl Context {
                 reason: None,
             });
         }
-        let copies = leases.iter().filter(|row| row.root == *root && row.holder.is_some());
+        let copies = leases.rows_with_root(root).filter(|row| row.holder.is_some());
         let served =
             copies.filter(|row| !own.contains(&row.lease.id.key) && leases.find_revocation(row.lease.id).is_none());
         let hit = &served.max_by_key(|row| row.hit.expiry_day)?.hit;

@@ -182,8 +182,8 @@ impl Leases {
 
     /// Returns the rows of all versions with one key.
     pub(crate) fn rows_with_key(&self, key: LeaseKey) -> impl Iterator<Item = &LeasedRow> {
-        let rows = self.leased.range((LeaseId { key, serial: 0 }, (OverlayAddr(0), 0))..).map(|(_, row)| row);
-        rows.take_while(move |row| row.lease.id.key == key)
+        let [first, last] = [0, u64::MAX].map(|serial| LeaseId { key, serial });
+        self.leased.range((first, FIRST_ROW)..=(last, LAST_ROW)).map(|(_, row)| row.as_ref())
     }
 
     pub(crate) fn holders(&self, id: LeaseId) -> impl Iterator<Item = (Holder, &Hit)> {
