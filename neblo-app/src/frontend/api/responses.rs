@@ -37,7 +37,7 @@ impl<E> IntoResponse for Events<E> {
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ErrorResponse {
-    pub(super) error: ApiProblem,
+    pub(super) error: Box<ApiProblem>,
 }
 
 /// The last line of a stream that has failed.
@@ -50,13 +50,13 @@ pub(super) enum ErrorEvent {
 
 impl<P: Into<NodeProblem>> From<P> for ErrorResponse {
     fn from(problem: P) -> Self {
-        Self { error: problem.into().into() }
+        Self { error: Box::new(problem.into().into()) }
     }
 }
 
 impl From<ProgramProblem> for ErrorResponse {
     fn from(problem: ProgramProblem) -> Self {
-        Self { error: problem.into() }
+        Self { error: Box::new(problem.into()) }
     }
 }
 
