@@ -13,6 +13,8 @@ use super::queue::{Queue, Rules, Share};
 const MAX_WAITING: usize = 10_000;
 /// Each post opens a path. This is half of what a relay opens for one neighbour, so that the node's other paths still open.
 const POST_PATHS: Rate = Rate { per_second: 50, burst: 250 };
+/// Half of the streams that a leader prepares for one last relay, which other members may share.
+const ALL_DIALS: Rate = Rate { per_second: 250, burst: 500 };
 /// Messages of one gossip topic that compete for its exits. With more, some would lose every round until their deadline.
 const GOSSIP_PER_TOPIC: usize = 16;
 const MAX_GOSSIP: usize = 256;
@@ -46,7 +48,7 @@ const DIALS: Rules = Rules {
     max_waiting: MAX_WAITING,
     limit: Limit::DialRate,
     each_key: Some(Share { places: 1, rate: Some(STREAMS_PER_ROW) }),
-    all_keys: None,
+    all_keys: Some(Share { places: 1, rate: Some(ALL_DIALS) }),
 };
 
 const GOSSIP: Rules = Rules {

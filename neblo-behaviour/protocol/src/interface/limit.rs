@@ -33,7 +33,7 @@ pub(super) const LONG_PAUSE: Duration = Duration::from_secs(60);
 /// |---|---|---|
 /// | posts of one topic, and of all | 64, and 256 | 20, and 50 |
 /// | messages and requests | 960 | |
-/// | dials of one listener | | 10. Without the catalogue, 5 for all listeners together |
+/// | dials of one listener, and of all | | 10, and 250. Without the catalogue, 5 for all |
 /// | searches at leaders | | 5 |
 /// | gossip messages of one topic, and of all | 16, and 256 | |
 /// | calls of a store, of which 100,000 can wait | 64, or fewer with large values | |

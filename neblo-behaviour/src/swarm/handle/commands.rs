@@ -46,7 +46,7 @@ pub(crate) enum Pending {
     /// A request keeps its turn until the node has the response, whenever the program reads that.
     Response {
         reply: oneshot::Sender<Result<Answer, Failure>>,
-        _turn: Option<Turn>,
+        _turn: Turn,
     },
     Lookup(mpsc::Sender<LookupEvent>),
     Connect(ConnectCall),

@@ -75,7 +75,7 @@ impl Handle {
     ) -> Result<ResponseHandle, Failure> {
         let recipients = recipients.into();
         let turn = self.wait_for_turn(recipients).await?;
-        let (request, response) = self.create_request(recipients, port, to, payload, timeout, Some(turn));
+        let (request, response) = self.create_request(recipients, port, to, payload, timeout, turn);
         self.submit(request).await?;
         Ok(response)
     }
@@ -115,7 +115,7 @@ impl Handle {
         to: OverlayAddr,
         payload: Vec<u8>,
         timeout: Duration,
-        turn: Option<Turn>,
+        turn: Turn,
     ) -> (Request, ResponseHandle) {
         let guard = self.create_guard();
         let token = guard.token;
