@@ -7,6 +7,7 @@ mod crowd;
 mod forgeries;
 mod friends;
 mod leaving;
+mod open_keepers;
 mod padding;
 #[cfg(all(unix, feature = "commands"))]
 mod programs;
@@ -76,11 +77,15 @@ fn a_program_shares_cleaned_photos_and_learns_what_is_held_back() {
         for name in ["place.jpg", "place.dng"] {
             fs::copy(samples.join(name), folder.join(name)).unwrap();
         }
+        let long_ago = std::time::UNIX_EPOCH + Duration::from_secs(1_000_000_000);
+        fs::File::options().write(true).open(folder.join("place.jpg")).unwrap().set_modified(long_ago).unwrap();
         let problem = nodes[1].publish(&folder).await.unwrap_err();
         assert!(problem.code == Code::Partial && problem.message.contains("place.dng"), "{problem}");
         let link = problem.message.rsplit(' ').next().unwrap();
         let fetched = nodes[2].get(link, dir.path().join("fetched"), |_, _| {}).await.unwrap();
         assert_eq!(fs::read_dir(&fetched).unwrap().count(), 1);
+        let modified = fetched.join("place.jpg").metadata().unwrap().modified().unwrap();
+        assert!(modified > long_ago + Duration::from_hours(48), "it has told the date");
         assert!(neblo_traces::inspect(&mut fs::File::open(fetched.join("place.jpg")).unwrap()).unwrap().is_empty());
     });
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use neblo_behaviour::Failure;
-use neblo_behaviour::internal::{AnonymousStream, HandleExt, Hit};
+use neblo_behaviour::internal::{AnonymousStream, Finder, HandleExt, Hit};
+use neblo_behaviour::{Failure, Handle};
 
 use super::Context;
 use crate::{
@@ -26,6 +26,11 @@ pub(in crate::node) struct Keepers {
     /// All that have a row. In a circle, a row stays for days after its keeper has left.
     pub(in crate::node) listed: BTreeSet<PeerId>,
     pub(in crate::node) present: BTreeSet<PeerId>,
+}
+
+/// Creates a finder for the rows of one keeper. It opens no stream if that keeper is this node's first relay.
+pub(in crate::node) fn create_keeper_finder(handle: &Handle, keeper: PeerId) -> Finder {
+    handle.find(Vec::new(), 0, |_| true).with_servers(move |_| Some(keeper))
 }
 
 impl Context {
@@ -78,8 +83,7 @@ impl Context {
         early: &[u8],
         allow_weak: bool,
     ) -> Result<AnonymousStream, Failure> {
-        let handle = self.choose_handle(allow_weak);
-        let mut finder = handle.find(Vec::new(), 0, |_| true).with_servers(move |_| Some(keeper));
+        let mut finder = create_keeper_finder(&self.choose_handle(allow_weak), keeper);
         for _ in 0..MAX_CONNECT_TRIES {
             finder = finder.with_hits(vec![hit.clone()]);
             match finder.connect(early).await {

@@ -40,7 +40,7 @@ use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::keepers::Keepers;
+pub(super) use self::keepers::{Keepers, create_keeper_finder};
 use self::{
     catalogue::HomeCatalogue, comeback::Attendance, consent::Consents, revocation_posts::BatchRevocations,
     revocations::RevocationOffers,

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use libp2p::PeerId;
-use neblo_behaviour::internal::{AnonymousStream, HandleExt, Hit};
+use neblo_behaviour::internal::{AnonymousStream, Finder, HandleExt, Hit};
 use neblo_behaviour::swarm::Handle;
 use parking_lot::{Mutex, MutexGuard};
 use rand::seq::SliceRandom;
 
 use self::choice::{Ending, Offers, Row, Sample, Source, SourceChoice, Step, rank_row};
 pub(super) use self::moving_stream::{MovingStream, has_moved};
-use super::context::Context;
+use super::context::{Context, create_keeper_finder};
 use crate::{
     formats::metadata::{keeper::Declined, lease::LeaseId},
     storage::content::Root,
@@ -100,7 +100,7 @@ impl Steering {
             let ending = if prepared.is_some() { Ending::Silent } else { Ending::Unanswered };
             let opened = match (source, prepared) {
                 (Source::Listed, _) => return None,
-                (Source::Publisher, _) => connect_to(handle, self.list_publishers(), None, early).await,
+                (Source::Publisher, _) => connect_to(self.find_publishers(handle), early).await,
                 (Source::Growing(keeper), Some(answer)) => {
                     self.let_catch_up(handle, keeper, answer).await.map(|stream| (stream, false))
                 }
@@ -227,7 +227,8 @@ impl Steering {
         let leases = &self.0.node.catalogue.leases;
         let rows = leases.read().keepers().filter(|(owner, _)| *owner == keeper).map(|(_, hit)| hit.clone()).collect();
         let asking = async {
-            let (mut stream, _) = connect_to(handle, rows, Some(keeper), FOR_A_GROWING_COPY).await?;
+            let (mut stream, _) =
+                connect_to(create_keeper_finder(handle, keeper).with_hits(rows), FOR_A_GROWING_COPY).await?;
             let lacking = ask_for_copy(&mut stream, handle.clock(), id)
                 .await
                 .inspect_err(
@@ -250,10 +251,11 @@ impl Steering {
         }
     }
 
-    fn list_publishers(&self) -> Vec<Hit> {
+    fn find_publishers(&self, handle: &Handle) -> Finder {
         let leases = self.0.node.catalogue.leases.read();
         let rows = self.0.version.get().into_iter().flat_map(|id| leases.rows(*id));
-        rows.filter(|row| row.holder.is_none()).map(|row| row.hit.clone()).collect()
+        let hits = rows.filter(|row| row.holder.is_none()).map(|row| row.hit.clone()).collect();
+        handle.find(Vec::new(), 0, |_| true).with_hits(hits)
     }
 
     fn read_offers(&self) -> Offers {
@@ -284,14 +286,8 @@ impl Steering {
     }
 }
 
-/// Opens a stream to one of these rows. The node refuses that if `server` is its first relay.
-async fn connect_to(
-    handle: &Handle,
-    rows: Vec<Hit>,
-    server: Option<PeerId>,
-    early: &[u8],
-) -> Option<(AnonymousStream, bool)> {
-    let mut finder = handle.find(Vec::new(), 0, |_| true).with_hits(rows).with_servers(move |_| server);
+/// Opens a stream to one of a finder's rows.
+async fn connect_to(mut finder: Finder, early: &[u8]) -> Option<(AnonymousStream, bool)> {
     finder
         .connect(early)
         .await?

@@ -3,7 +3,7 @@
 use neblo_behaviour::net::Address;
 
 use super::*;
-use crate::model::{ExposeRequest, Pause, PublishRequest};
+use crate::model::{ExposeRequest, GetRequest, Pause, PublishRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -120,6 +120,31 @@ fn the_consent_of_a_command_reaches_no_later_member_even_after_another_command()
         club.publish(&ann, "early", true).await;
         expose(&ann, "8080", true, None).await;
         assert!(club.can_fetch(&eve, &early).await && can_dial(&eve, &port).await);
+    });
+}
+
+#[test]
+fn the_consent_of_a_waiting_download_rests_while_a_later_member_is_online() {
+    neblo_testing::run(async |net| {
+        let club = Club::found(&net).await;
+        let ann = club.start("ann").await;
+        let target = club.publish(&club.lea, "photo", true).await;
+        club.lea.node().service().set_consent(false).await.unwrap();
+        let fetched = club.dir.path().join("fetched");
+        let output = fetched.display().to_string();
+        let request =
+            GetRequest { target, output, allow_weak: true, timeout_ms: Some(900_000), ..GetRequest::default() };
+        ann.node().service().accept_command_consent(true).await.unwrap();
+        let visit_of_eve = async {
+            net.advance(Duration::from_secs(5)).await;
+            let eve = club.start("eve").await;
+            club.lea.node().service().set_consent(true).await.unwrap();
+            net.advance(2 * MINUTE).await;
+            assert!(!fetched.exists());
+            club.leave(eve).await;
+        };
+        let mut ignore_progress = |_, _| {};
+        tokio::join!(ann.get_once(request, &mut ignore_progress), visit_of_eve).0.unwrap();
     });
 }
 

@@ -1,0 +1,128 @@
+//! A keeper does not hide. So it shares no path with what its user hides, and must not be the first relay of those who come to it.
+
+use futures::StreamExt;
+use libp2p::identity::ed25519::Keypair;
+use neblo_behaviour::swarm::Offer;
+
+use super::stand_in::Circle;
+use super::*;
+use crate::{
+    formats::metadata::{
+        Metadata,
+        keeper::{CopyMark, Declined, KeeperMark},
+        lease::Lease,
+    },
+    model::KeepRequest,
+};
+
+/// Time in which a node comes to a keeper, if it does.
+const WATCHED_FOR: Duration = Duration::from_secs(20);
+
+/// A member that the stand-in passes off as a keeper.
+struct Keeper<'a> {
+    circle: &'a Circle<'a>,
+    identity: Keypair,
+    row: Offer,
+    /// Tells its files from those of the other keeper.
+    number: u8,
+}
+
+impl<'a> Keeper<'a> {
+    async fn list(circle: &'a Circle<'a>, member: &Files, number: u8) -> Self {
+        let identity = member.node().data().identity().unwrap().try_into_ed25519().unwrap();
+        let row = circle.offer(|key| KeeperMark::encode(&identity, key)).await;
+        Self { circle, identity, row, number }
+    }
+
+    /// Returns whether a stream comes to one of these rows during a call.
+    async fn has_caller(&self, rows: &[&Offer], call: impl Future) -> bool {
+        let mut incoming = self.circle.incoming.lock().await;
+        let calling = incoming.by_ref().any(async |stream| rows.iter().any(|row| row.id() == stream.publication));
+        tokio::select! {
+            _ = self.circle.net.clock().timeout(WATCHED_FOR, call) => false,
+            has_caller = calling => has_caller,
+        }
+    }
+
+    async fn get(&self, file: &Metadata) {
+        let link = file.link(self.circle.network()).to_string();
+        let to = self.circle.dir.path().join(hex::encode(file.root));
+        self.circle.user.get(&link, to, |_, _| {}).await.unwrap_err();
+    }
+
+    async fn list_copy(&self, leased: &[u8]) -> Offer {
+        let lease = Lease::read(leased, &Metadata::decode(leased).unwrap()).unwrap();
+        self.circle.offer(|key| CopyMark::sign(&self.identity, key, lease.id, true).add_to(leased).unwrap()).await
+    }
+
+    async fn is_asked_for_whole_copy(&self) -> bool {
+        let file = Metadata::file("whole".into(), [self.number; 32], 4);
+        let copy = self.list_copy(&self.circle.write_leased(&file, file.root)).await;
+        self.has_caller(&[&copy], self.get(&file)).await
+    }
+
+    async fn is_asked_for_growing_copy(&self) -> bool {
+        let file = Metadata::file("growing".into(), [self.number + 10; 32], 4);
+        let _publishers_row = self.circle.offer(|_| self.circle.write_leased(&file, file.root)).await;
+        let write = |key: &_| Declined::default().add_to(KeeperMark::encode(&self.identity, key), &self.identity, key);
+        let taking_all = self.circle.offer(write).await;
+        self.has_caller(&[&self.row, &taking_all], self.get(&file)).await
+    }
+
+    async fn is_visited_by_publisher(&self) -> bool {
+        let name = format!("note {}", self.number);
+        let note = self.circle.dir.path().join(&name);
+        fs::write(&note, &name).unwrap();
+        self.circle.user.publish(&note).await.unwrap();
+        let catalogue = self.circle.stand_in.handle().catalogue();
+        let find_row = || {
+            let mut rows = catalogue.list().into_iter();
+            rows.find(|row| Metadata::decode(&row.payload).is_ok_and(|metadata| metadata.name == name))
+        };
+        self.circle.net.wait_until(async || find_row().is_some()).await;
+        let copy = self.list_copy(&find_row().unwrap().payload).await;
+        self.has_caller(&[&copy], std::future::pending::<()>()).await
+    }
+}
+
+#[test]
+fn neither_a_reader_nor_a_publisher_comes_to_a_keeper_that_is_its_first_relay() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net).await;
+        net.advance(Duration::from_secs(60)).await;
+        let relays = circle.user.handle().details().await.unwrap().first_relay_nodes;
+        let candidates = [&circle.others[1], &circle.others[2], &circle.stand_in].into_iter();
+        let (first, others): (Vec<&Files>, Vec<_>) = candidates
+            .partition(|member| relays == [member.node().data().identity().unwrap().public().to_peer_id().to_bytes()]);
+        // Two keepers among three possible relays are too many to avoid.
+        let other = Keeper::list(&circle, others[0], 1).await;
+        let first_relay = Keeper::list(&circle, first[0], 2).await;
+        for (keeper, may_come) in [(&first_relay, false), (&other, true)] {
+            assert_eq!(keeper.is_asked_for_whole_copy().await, may_come, "a whole copy");
+            assert_eq!(keeper.is_asked_for_growing_copy().await, may_come, "a growing copy");
+            assert_eq!(keeper.is_visited_by_publisher().await, may_come, "a visit");
+        }
+    });
+}
+
+/// Whatever hides waits for four people. So a keeper that works among three, without a consent, uses none of its user's hidden paths.
+#[test]
+fn a_keeper_fetches_and_serves_in_the_open() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let mut nodes = vec![start_member(&net, &net.add_machine(), &dir.path().join("leader"), None).await];
+        for name in ["keeper", "publisher"] {
+            let code = nodes[0].invite().await.unwrap();
+            nodes.push(start_member(&net, &net.add_machine(), &dir.path().join(name), Some(&code)).await);
+        }
+        let (keeper, publisher) = (&nodes[1], &nodes[2]);
+        net.advance(Duration::from_secs(10)).await;
+        keeper.node().service().keeper.configure(KeepRequest::new(Some(100_000_000), None)).await.unwrap();
+        publisher.node().service().set_consent(true).await.unwrap();
+        let note = dir.path().join("note");
+        fs::write(&note, "calm").unwrap();
+        publisher.publish(&note).await.unwrap();
+        // The publisher gives up its row once it has checked the copy.
+        net.wait_until(async || publisher.handle().status().await.unwrap().publications == 0).await;
+    });
+}
