@@ -37,26 +37,7 @@ impl Net {
         data: Arc<DataDir>,
         attach: impl FnOnce(Builder) -> Builder,
     ) -> Result<Self, NodeProblem> {
-        let mut builder = open_host(data.clone(), config)?
-            .with_clock(data.clock().clone())
-            .with_protocol(configure_protocol(config))
-            .with_listen(config.listen.clone())
-            .with_announce(config.announce.clone())
-            .with_hidden_home(config.hide_home)
-            .allow_running_without_vpn(config.without_vpn)
-            .with_mdns(config.lan)
-            .with_relaying(config.limits.relay)
-            .with_relay_rate(config.limits.relayed_rate.bytes())
-            .with_max_connections(config.limits.connections)
-            .with_memory_limit(
-                config.limits.memory.bytes().and_then(|bytes| bytes.try_into().ok()).unwrap_or(usize::MAX),
-            );
-        if let Some(interface) = &config.interface {
-            builder = builder.with_interface(interface);
-        }
-        if config.ipfs.is_on() {
-            builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
-        }
+        let builder = configure_host(open_host(data.clone(), config)?.with_clock(data.clock().clone()), config);
         let (host, parting) = attach(builder).start_with(parting::create_behaviour()).await?;
         Ok(Self {
             host,
@@ -129,6 +110,27 @@ impl Net {
     }
 }
 
+fn configure_host(builder: Builder, config: &Config) -> Builder {
+    let mut builder = builder
+        .with_protocol(configure_protocol(config))
+        .with_listen(config.listen.clone())
+        .with_announce(config.announce.clone())
+        .with_hidden_home(config.hide_home)
+        .allow_running_without_vpn(config.without_vpn)
+        .with_mdns(config.lan)
+        .with_relaying(config.limits.relay)
+        .with_relay_rate(config.limits.relayed_rate.bytes())
+        .with_max_connections(config.limits.connections)
+        .with_memory_limit(config.limits.memory.bytes().and_then(|bytes| bytes.try_into().ok()).unwrap_or(usize::MAX));
+    if let Some(interface) = &config.interface {
+        builder = builder.with_interface(interface);
+    }
+    if config.ipfs.is_on() {
+        builder = builder.with_ipfs(config.ipfs.bootstrap.clone());
+    }
+    builder
+}
+
 fn configure_protocol(config: &Config) -> neblo_behaviour::Config {
     // The node claims these resources under the paper's policy.
     let cpu = std::thread::available_parallelism().ok().and_then(|cpu| u32::try_from(cpu.get()).ok());
@@ -150,4 +152,37 @@ pub(super) fn name_purpose(purpose: Purpose) -> String {
         Purpose::PublishingAgain => "publishing again",
     }
     .to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use neblo_host::Folder;
+
+    use super::*;
+
+    /// Describes the builder for these settings. No host starts.
+    fn describe_builder(settings: &str) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        let builder = Host::builder(Folder::open(&dir).unwrap()).unwrap();
+        format!("{:?}", configure_host(builder, &toml::from_str(settings).unwrap()))
+    }
+
+    #[test]
+    fn each_setting_that_protects_reaches_the_host_and_none_that_reveals_is_on_by_default() {
+        let by_default = describe_builder("");
+        for (setting, field) in [
+            ("hide_home = true", "hides_home: true"),
+            ("interface = 'wg0'", "interface: Some(\"wg0\")"),
+            ("without_vpn = true", "may_run_without_vpn: true"),
+            ("lan = true", "uses_mdns: true"),
+            ("ipfs = { meet = true, bootstrap = [] }", "ipfs: Some("),
+            ("limits.relay = false", "relays: false"),
+            ("limits.connections = 17", "max_connections: 17,"),
+            ("limits.relayed_streams = 17", "max_streams: 17,"),
+            ("limits.relayed_rate = '17 kB/s'", "relay_rate: Some(17000)"),
+            ("limits.memory = '170 MB'", "limit: 170000000,"),
+        ] {
+            assert!(describe_builder(setting).contains(field) && !by_default.contains(field), "{setting}");
+        }
+    }
 }

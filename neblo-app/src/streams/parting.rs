@@ -59,3 +59,18 @@ impl request_response::Codec for Codec {
         stream.write_all(&[u8::from(is_taken)]).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use libp2p_request_response::Codec as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_beginning_of_a_long_request_is_read() {
+        for (sent, read) in [(280, 280), (100_000, 512)] {
+            let request = Codec.read_request(&PROTOCOL, &mut futures::io::repeat(1).take(sent)).await.unwrap();
+            assert_eq!(request.len(), read);
+        }
+    }
+}

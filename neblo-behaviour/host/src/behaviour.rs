@@ -173,7 +173,8 @@ pub(crate) fn build_dht(peer: PeerId) -> Dht {
 mod tests {
     use libp2p::Multiaddr;
     use libp2p::core::{ConnectedPoint, Endpoint, transport::PortUse};
-    use libp2p::swarm::{ConnectionId, FromSwarm, behaviour::ConnectionEstablished};
+    use libp2p::swarm::behaviour::{ConnectionEstablished, ExternalAddrConfirmed};
+    use libp2p::swarm::{ConnectionId, FromSwarm};
 
     use super::*;
 
@@ -207,5 +208,51 @@ mod tests {
             PortUse::New,
         );
         assert!(dialled.is_ok());
+    }
+
+    /// Dials 32 times with a limit of 16 connections, and counts those that the node admits.
+    fn count_admitted_dials(choose_peer: impl Fn() -> PeerId) -> usize {
+        let (builder, _dir) = crate::host::tests::open_builder();
+        let mut limits = build_behaviour(&builder.with_max_connections(16)).unwrap().0.limits;
+        let (address, role, port_use) = (Multiaddr::empty(), Endpoint::Dialer, PortUse::New);
+        let endpoint = &ConnectedPoint::Dialer { address: address.clone(), role_override: role, port_use };
+        for number in 0..32 {
+            let (connection_id, peer_id) = (ConnectionId::new_unchecked(number), choose_peer());
+            if limits.handle_established_outbound_connection(connection_id, peer_id, &address, role, port_use).is_err()
+            {
+                return number;
+            }
+            let established =
+                ConnectionEstablished { peer_id, connection_id, endpoint, failed_addresses: &[], other_established: 0 };
+            limits.on_swarm_event(FromSwarm::ConnectionEstablished(established));
+        }
+        32
+    }
+
+    #[tokio::test]
+    async fn connections_are_limited_in_all_and_for_each_peer() {
+        let peer = PeerId::random();
+        assert_eq!([count_admitted_dials(PeerId::random), count_admitted_dials(|| peer)], [16, 8]);
+    }
+
+    #[tokio::test]
+    async fn unfinished_handshakes_are_limited_in_both_directions() {
+        let (builder, _dir) = crate::host::tests::open_builder();
+        let mut limits = build_behaviour(&builder.with_max_connections(16)).unwrap().0.limits;
+        let address = Multiaddr::empty();
+        for number in 0..17 {
+            let [inbound, outbound] = [number, 100 + number].map(ConnectionId::new_unchecked);
+            let accepted = limits.handle_pending_inbound_connection(inbound, &address, &address);
+            let dialled = limits.handle_pending_outbound_connection(outbound, None, &[], Endpoint::Dialer);
+            assert_eq!([accepted.is_ok(), dialled.is_ok()], [number < 16; 2], "handshake {number}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_with_a_confirmed_address_still_answers_nobody_in_the_dht() {
+        let mut dht = build_dht(PeerId::random());
+        let addr = &"/memory/1".parse().unwrap();
+        dht.on_swarm_event(FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr }));
+        assert_eq!(dht.mode(), kad::Mode::Client);
     }
 }

@@ -80,3 +80,18 @@ impl PostFiles {
         Ok(())
     }
 }
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn other_users_cannot_list_the_posts() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("posts");
+        PostFiles::new(&folder).save(&[]).unwrap();
+        assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o077, 0);
+    }
+}

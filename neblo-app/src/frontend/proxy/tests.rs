@@ -55,6 +55,15 @@ fn each_refusal_has_its_kind() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_program_that_sends_no_request_loses_its_connection() {
+    let gate = Gate { password: None, services: Vec::new(), reported: Mutex::default(), out: Output::discard() };
+    let (_silent, mut socket) = tokio::io::duplex(64);
+    let limit = 2 * HANDSHAKE_TIMEOUT;
+    assert!(timeout(limit, http::serve(&mut socket, &gate, true)).await.is_ok(), "HTTP");
+    assert!(timeout(limit, socks::serve(&mut socket, &gate)).await.is_ok(), "SOCKS");
+}
+
 fn fuzz(run: Run) {
     let samples = Vec::from_iter(OPEN.into_iter().chain(WITH_PASSWORD).map(Vec::from));
     run.fuzz("request to the proxy", &samples, |bytes| {

@@ -253,6 +253,17 @@ fn an_unfinished_download_keeps_its_number() {
     assert_eq!(ids(store.downloads().unwrap()), [other]);
 }
 
+/// Only a power cut, a hostile file or a very large query would show these, so this test reads them back.
+#[test]
+fn writes_are_synced_and_no_name_goes_into_a_temporary_file() {
+    let (_dir, store) = open();
+    store.write_lazily(|_| Ok(())).unwrap();
+    for (pragma, expected) in [("synchronous", 2), ("fullfsync", 1), ("trusted_schema", 0), ("temp_store", 2)] {
+        let value = store.write(|db| db.pragma_query_value(None, pragma, |row| row.get::<_, i32>(0))).unwrap();
+        assert_eq!(value, expected, "{pragma}");
+    }
+}
+
 #[test]
 fn deleted_data_leaves_the_disk() {
     let (dir, store) = open();

@@ -153,4 +153,14 @@ mod tests {
         }
         assert!(tests.connections.is_empty());
     }
+
+    #[tokio::test]
+    async fn a_hidden_home_names_no_address_for_a_test() {
+        for is_hidden in [false, true] {
+            let (builder, _dir) = crate::host::tests::open_builder();
+            let (mut behaviour, _) = crate::behaviour::build_behaviour(&builder.with_hidden_home(is_hidden)).unwrap();
+            behaviour.autonat.restart([].into_iter());
+            assert_eq!(behaviour.autonat.is_enabled, !is_hidden);
+        }
+    }
 }

@@ -146,4 +146,19 @@ mod tests {
             () = has_failed => assert!(server.dials.contains_key(&new)),
         }
     }
+
+    /// This only asks the behaviour. It has no transport, so nothing is dialled.
+    #[test]
+    fn only_a_public_client_is_served_and_only_its_public_addresses_are_dialled() {
+        let mut server = DialBack { serves: true, ..DialBack::default() };
+        let dial = ConnectionId::new_unchecked(0);
+        server.dials.insert(dial, server.clock.now());
+        for (host, is_public) in [("203.0.113.7", true), ("192.168.1.7", false), ("127.0.0.1", false)] {
+            let address: Multiaddr = format!("/ip4/{host}/tcp/1").parse().unwrap();
+            let handler = server.handle_established_inbound_connection(dial, PeerId::random(), &address, &address);
+            assert_eq!(matches!(handler, Ok(Either::Right(_))), is_public, "a client at {host}");
+            let verdict = server.handle_pending_outbound_connection(dial, None, &[address], Endpoint::Dialer);
+            assert_eq!(verdict.is_ok(), is_public, "a dial of {host}");
+        }
+    }
 }

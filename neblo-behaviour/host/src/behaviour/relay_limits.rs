@@ -98,4 +98,23 @@ mod tests {
         assert_eq!(admitted(8, 100), 2);
         assert_eq!(admitted(10_000, 100), 64);
     }
+
+    #[test]
+    fn a_relay_limits_the_requests_of_each_peer_and_with_a_rate_those_of_all() {
+        let (peer, address, now) = (PeerId::random(), Multiaddr::empty(), Clock::system().now());
+        let count_admitted = |limiters: &mut [Box<dyn relay::RateLimiter>], peers: &[PeerId]| {
+            peers
+                .iter()
+                .filter(|peer| limiters.iter_mut().all(|limiter| limiter.try_next(**peer, &address, now)))
+                .count()
+        };
+        let (one, many) = ([peer; 100], [(); 100].map(|()| PeerId::random()));
+        let mut unlimited = relay_config(256, None);
+        assert_eq!(count_admitted(&mut unlimited.reservation_rate_limiters, &one), 64);
+        assert_eq!(count_admitted(&mut unlimited.circuit_src_rate_limiters, &one), 64);
+        assert_eq!(count_admitted(&mut unlimited.circuit_src_rate_limiters, &many), 100);
+        let mut limited = relay_config(256, Some(1 << 20));
+        assert_eq!(count_admitted(&mut limited.circuit_src_rate_limiters, &many), 64);
+        assert_eq!(limited.max_circuit_bytes, 4 << 20);
+    }
 }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{MAX_CONNECTIONS, serve_tokens};
+use super::{HEAD_TIMEOUT, MAX_CONNECTIONS, serve_tokens};
 use crate::{
     model::{Grant, NewToken},
     node::{Node, tests::node},
@@ -60,6 +60,36 @@ async fn the_port_refuses_unknown_tokens_and_web_pages() {
     assert!(!is_served(port.connect(), &format!("{token}0"), HOST).await);
     assert!(!is_served(port.connect(), token, "Host: example.org").await);
     assert!(!is_served(port.connect(), token, &format!("{HOST}\r\nOrigin: http://example.org")).await);
+}
+
+#[tokio::test]
+async fn the_port_refuses_a_long_head_and_a_long_body() {
+    let port = Port::open().await;
+    let token = &port.granted.token;
+    for (len, is_taken) in [(8_000, true), (48_000, false)] {
+        assert_eq!(is_served(port.connect(), token, &format!("{HOST}\r\nA: {}", "a".repeat(len))).await, is_taken);
+    }
+    for (len, is_taken) in [(32 * 1024, true), (32 * 1024 + 1, false)] {
+        let mut socket = tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port.granted.port)).await.unwrap();
+        let headers = format!("{HOST}\r\nAuthorization: Bearer {token}\r\nConnection: close\r\nContent-Length: {len}");
+        let head = format!("POST /v1/resuming HTTP/1.1\r\n{headers}\r\nContent-Type: application/json\r\n\r\n");
+        socket.write_all((head + &" ".repeat(len)).as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        socket.read_to_string(&mut answer).await.unwrap();
+        assert_eq!(answer.contains("limit"), !is_taken, "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn the_port_closes_a_silent_connection() {
+    let port = Port::open().await;
+    let socket = port.connect();
+    assert!(is_served(socket.try_clone().unwrap(), &port.granted.token, HOST).await);
+    tokio::time::pause();
+    tokio::time::advance(HEAD_TIMEOUT).await;
+    tokio::time::resume();
+    let mut socket = tokio::net::TcpStream::from_std(socket).unwrap();
+    tokio::time::timeout(HEAD_TIMEOUT, socket.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
 }
 
 #[tokio::test]

@@ -58,10 +58,9 @@ impl QuicConfig {
         loopback.congestion_controller_factory(Arc::new(CubicConfig::default()));
         let (transport, loopback) = (Arc::new(transport), Arc::new(loopback));
 
-        let mut tls = libp2p_tls::make_client_config(identity, None).map_err(io::Error::other)?;
-        // All peers have one name in TLS. So one peer would get the tickets and tokens of another.
-        tls.resumption = Resumption::disabled();
+        let tls = configure_client_tls(identity)?;
         let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls).map_err(io::Error::other)?));
+        // All peers have one name in TLS. So one peer would get the tokens of another.
         client.transport_config(transport.clone()).token_store(Arc::new(NoneTokenStore));
 
         let tls = libp2p_tls::make_server_config(identity).map_err(io::Error::other)?;
@@ -100,6 +99,13 @@ impl QuicConfig {
         config.supported_versions(vec![1]).max_udp_payload_size(LOOPBACK_PACKET).map_err(io::Error::other)?;
         Endpoint::new(config, is_listener.then(|| self.server.clone()), socket.into(), Arc::new(self.sockets.clone()))
     }
+}
+
+fn configure_client_tls(identity: &Keypair) -> io::Result<noq::rustls::ClientConfig> {
+    let mut tls = libp2p_tls::make_client_config(identity, None).map_err(io::Error::other)?;
+    // All peers have one name in TLS. So one peer would get the tickets of another.
+    tls.resumption = Resumption::disabled();
+    Ok(tls)
 }
 
 fn configure_connections(windows: QuicWindows) -> io::Result<TransportConfig> {

@@ -113,10 +113,66 @@ fn connect_over_lossy_line(seed: u64, config: &QuicConfig) -> bool {
     ends.iter().all(End::is_connected)
 }
 
+fn create_config() -> QuicConfig {
+    let windows = QuicWindows::of(&Config::default());
+    QuicConfig::new(&Keypair::generate_ed25519(), windows, Clock::system(), Default::default()).unwrap()
+}
+
+/// Plays a connection without losses, and returns its first packet.
+fn connect(config: &QuicConfig) -> Vec<u8> {
+    let mut now = config.clock.now();
+    let mut client = End::new("192.0.2.1:4000", None);
+    let server = End::new("192.0.2.2:4000", Some(config.choose_server(client.address.ip())));
+    let settings = config.choose_client(server.address.ip());
+    client.connection = Some(client.endpoint.connect(now, settings, server.address, "l").unwrap());
+    let (mut ends, mut first) = ([server, client], None);
+    for _ in 0..20 {
+        ends.reverse();
+        let [sender, receiver] = &mut ends;
+        sender.receive(now, receiver.address);
+        let packets = sender.transmit(now);
+        first = first.or(packets.first().cloned());
+        now += Duration::from_millis(10);
+        receiver.inbox.insert(now, packets);
+    }
+    assert!(ends.iter().all(End::is_connected));
+    first.unwrap()
+}
+
+#[test]
+fn a_dial_shows_no_token_and_no_ticket_of_an_earlier_peer() {
+    let mut config = create_config();
+    // Other implementations hand out tokens.
+    config.server.validation_token.sent(2);
+    connect(&config);
+    let initial = connect(&config);
+    // Flags, version and two connection ids with their lengths come before the length of the token (RFC 9000, section 17.2.2).
+    let source_at = 6 + usize::from(initial[5]);
+    assert_eq!(initial[source_at + 1 + usize::from(initial[source_at])], 0);
+
+    let tls = configure_client_tls(&Keypair::generate_ed25519()).unwrap();
+    assert_eq!(format!("{:?}", tls.resumption), format!("{:?}", Resumption::disabled()));
+}
+
+/// The library has no getters for these.
+#[test]
+fn a_connection_hides_its_round_trip_and_buffers_nothing_outside_the_budget() {
+    let config = create_config();
+    for peer in ["192.0.2.1", "127.0.0.1"].map(|host| host.parse().unwrap()) {
+        let (client, server) =
+            (format!("{:?}", config.choose_client(peer)), format!("{:?}", config.choose_server(peer)));
+        for setting in ["allow_spin: false", "max_concurrent_uni_streams: 0,", "datagram_receive_buffer_size: None"] {
+            assert!(client.contains(setting) && server.contains(setting), "{setting}");
+        }
+        for setting in ["max_incoming: 256,", "incoming_buffer_size: 16384,"] {
+            assert!(server.contains(setting), "{setting}");
+        }
+    }
+}
+
 #[test]
 fn lost_packets_never_make_the_library_panic() {
-    let windows = QuicWindows::of(&Config::default());
-    let config = QuicConfig::new(&Keypair::generate_ed25519(), windows, Clock::system(), Default::default()).unwrap();
+    let config = create_config();
     let connected = (0..300).filter(|seed| connect_over_lossy_line(*seed, &config)).count();
     assert!(connected > 100, "{connected}");
 }
