@@ -36,3 +36,23 @@ pub(super) fn decrypt(secret: &Secret, mut sealed: Vec<u8>) -> Option<Vec<u8>> {
     sealed.truncate(sealed.len() - OVERHEAD);
     Some(sealed)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// All versions of a signed record have one secret. With one nonce too, an owner could subtract one version from another.
+    #[test]
+    fn two_values_under_one_secret_share_no_nonce() {
+        let [one, other] = [b"here", b"away"].map(|value| encrypt(&[1; 32], value.to_vec()));
+        assert_ne!(one.last_chunk::<NONCE_LEN>(), other.last_chunk());
+        assert_eq!(decrypt(&[1; 32], one).unwrap(), b"here");
+    }
+
+    /// An owner could otherwise confirm a guess of a signed record's data.
+    #[test]
+    fn the_nonce_of_a_value_depends_on_the_secret() {
+        let [one, other] = [[1; 32], [2; 32]].map(|secret| encrypt(&secret, b"here".to_vec()));
+        assert_ne!(one.last_chunk::<NONCE_LEN>(), other.last_chunk());
+    }
+}

@@ -88,4 +88,18 @@ mod tests {
         assert_eq!(ContentHash.open(&other, sealed.clone()), None);
         assert_eq!(ContentHash.open(&key, sealed).unwrap(), b"hello");
     }
+
+    #[test]
+    fn a_key_opens_only_the_value_from_which_its_secret_derives() {
+        let secret = derive_secret(b"hello");
+        let sealed = encrypt(&secret, b"other".to_vec());
+        let key = Key::new(ContentHash::clear_key(&sealed), Some(&secret));
+        assert_eq!(ContentHash.open(&key, sealed), None);
+    }
+
+    #[test]
+    fn a_log_gets_no_secret_of_a_key() {
+        let printed = [[1; 32], [2; 32]].map(|secret| format!("{:?}", Key::new([0; 32], Some(&secret))));
+        assert_eq!(printed[0], printed[1]);
+    }
 }

@@ -114,3 +114,19 @@ impl Backend for SqliteBackend {
         true
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// No test can cut the power here, so this one reads the settings back.
+    #[test]
+    fn each_commit_is_synced() {
+        let connection = Connection::open_in_memory().unwrap();
+        connection.execute_batch("PRAGMA synchronous = OFF").unwrap();
+        assert!(prepare(&connection).unwrap());
+        for (pragma, expected) in [("synchronous", 2), ("fullfsync", 1)] {
+            assert_eq!(connection.pragma_query_value(None, pragma, |row| row.get(0)), Ok(expected), "{pragma}");
+        }
+    }
+}

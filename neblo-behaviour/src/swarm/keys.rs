@@ -299,6 +299,14 @@ mod tests {
         assert!(!other.verify_key(&keys.identity(), b"message", b""));
     }
 
+    /// If the place followed from the public key, everybody could tell what a peer stores.
+    #[test]
+    fn the_place_on_the_ring_follows_from_the_private_key_and_the_network_in_all_releases() {
+        let keys = SwarmKeys::new(Keypair::ed25519_from_bytes([1; 32]).unwrap());
+        assert_eq!(keys.derive_place("chess").map(|place| place.0), Some(0xf40c_281b_c89f_20c6_4e0e_b317_3f14_be89));
+        assert_ne!(keys.derive_place("chess"), keys.derive_place("choir"));
+    }
+
     #[test]
     fn the_seed_of_services_depends_on_identity_and_network_alone() {
         let derive =

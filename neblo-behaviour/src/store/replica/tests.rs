@@ -1,9 +1,11 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
+
+use libp2p_identity::Keypair;
 
 use super::*;
-use crate::store::{ContentHash, MemoryBackend, Rule};
+use crate::store::{ContentHash, MemoryBackend, Rule, SignedRecord, SignedRecords};
 
 const NOW: u64 = 1_000_000;
 
@@ -43,6 +45,20 @@ fn an_owner_refuses_what_is_forged_expired_or_too_long_lived() {
     let records = vec![forged, create_record("b", 0), create_record("c", 20_000), create_record("d", 10)];
     let outcomes = vec![Outcome::Invalid, Outcome::Expired, Outcome::TooLong, Outcome::Stored];
     assert_eq!(replica.insert(after(0), records).unwrap(), Inserted { outcomes, changed: 1 });
+}
+
+#[test]
+fn an_owner_keeps_no_record_beyond_its_signed_end_and_takes_none_that_ends_too_late() {
+    let mut replica = create_replica(&MemoryBackend::default(), SignedRecords, u64::MAX);
+    let signer = Keypair::generate_ed25519();
+    for (signed_for, put_for, outcome) in
+        [(100, 200, Outcome::Invalid), (20_000, 100, Outcome::TooLong), (100, 100, Outcome::Stored)]
+    {
+        let end = UNIX_EPOCH + Duration::from_secs(NOW + signed_for);
+        let signed = SignedRecord::sign_in_the_clear(&signer, "status", 1, "here", end).unwrap();
+        let record = Record { key: signed.key().to_vec(), value: signed.to_bytes(), ..create_record("", put_for) };
+        assert_eq!(replica.put(after(0), record).unwrap(), outcome);
+    }
 }
 
 #[test]

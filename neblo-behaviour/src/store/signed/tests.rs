@@ -1,3 +1,4 @@
+use data_encoding::HEXLOWER;
 use libp2p_core::SignedEnvelope;
 use serde::Serialize;
 use serde_bytes::Bytes;
@@ -45,6 +46,14 @@ fn owners_see_neither_signer_nor_name_nor_data() {
     assert_eq!(SignedRecords.open(&sign(1, "other", 7).key(), sealed.clone()), None);
     let read = SignedRecord::from_bytes(&SignedRecords.open(&key, sealed).unwrap()).unwrap();
     assert_eq!((read.version(), read.data(), &read), (7, &b"on holiday"[..], &record));
+}
+
+/// Readers keep these keys. And if one followed from the public key, everybody could read the record.
+#[test]
+fn the_key_of_a_record_follows_from_the_private_key_in_all_releases() {
+    let key = sign(1, "status", 1).key();
+    assert_eq!(HEXLOWER.encode(&key[..32]), "04ce8dbc32c89ca8a567fa88e0bd7fc286c84c85526495821a9b43fa3cb8c0d8");
+    assert_eq!(HEXLOWER.encode(&key[32..]), "d39cf3422f3054ffb40bd38039f34ae99081368865517af5c80ac79b1981decc");
 }
 
 #[test]

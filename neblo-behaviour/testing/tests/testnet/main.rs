@@ -5,6 +5,7 @@ mod codes;
 mod errors;
 mod faults;
 mod flights;
+mod guards;
 mod guests;
 mod healing;
 mod hosts;

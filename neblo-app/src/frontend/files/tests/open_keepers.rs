@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 use libp2p::identity::ed25519::Keypair;
-use neblo_behaviour::swarm::Offer;
+use neblo_behaviour::internal::{HandleExt, Offer};
 
 use super::stand_in::Circle;
 use super::*;
@@ -74,7 +74,7 @@ impl<'a> Keeper<'a> {
         let note = self.circle.dir.path().join(&name);
         fs::write(&note, &name).unwrap();
         self.circle.user.publish(&note).await.unwrap();
-        let catalogue = self.circle.stand_in.handle().catalogue();
+        let catalogue = self.circle.stand_in.handle().follow_rows();
         let find_row = || {
             let mut rows = catalogue.list().into_iter();
             rows.find(|row| Metadata::decode(&row.payload).is_ok_and(|metadata| metadata.name == name))

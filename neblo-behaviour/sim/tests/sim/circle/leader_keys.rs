@@ -74,6 +74,28 @@ fn two_computers_of_one_person_are_one_witness() {
 }
 
 #[test]
+fn a_second_computer_of_the_leader_or_of_the_member_is_no_witness() {
+    for is_leaders in [true, false] {
+        let mut friends = Friends::gather(4_511, 4, Config::default());
+        let [victim, accomplice, honest] = members(&friends.sim)[..] else { panic!("four people have three members") };
+        assert_eq!(leader_of(&friends.sim, victim), Some(0));
+        // Each member has joined with the code of its own number.
+        let second = if is_leaders { friends.invite(0, 50, 0) } else { friends.invite(0, victim, 1) };
+        friends.wait_until_together(&[victim, accomplice, honest, second], 30);
+        let sim = &mut friends.sim;
+        sim.run(Duration::from_secs(3));
+        let marked = mark(list(sim, victim));
+        stop_forwarding_lists(sim);
+        for member in [victim, accomplice, second] {
+            give(sim, member, &marked);
+        }
+        assert!(!sim.run_until(Duration::from_secs(20), |sim| uses_mark(sim, victim)), "{is_leaders}");
+        give(sim, honest, &marked);
+        assert!(sim.run_until(Duration::from_secs(60), |sim| uses_mark(sim, victim)), "{is_leaders}");
+    }
+}
+
+#[test]
 fn a_newcomer_uses_no_key_that_only_it_has_got() {
     for seed in all_seeds(4_520..4_524) {
         let newcomer = 3 + seed as u32 % 2;

@@ -2,6 +2,7 @@
 
 mod admission;
 mod capture;
+mod flights;
 mod homes;
 mod hours;
 mod keepers;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use libp2p::identity::Keypair;
 use neblo_behaviour::internal::HandleExt;
 use neblo_behaviour::{Ask, Responder};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use super::values::Record;
+use super::values::{Record, read_end};
 use super::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +22,10 @@ pub(super) enum Lie {
     Forging,
     /// It answers each request but a greeting with "not yet".
     Stalling,
+    /// It answers a read with the valid record of another key.
+    Swapping,
+    /// It says that each write has lost: against an earlier one of that key, or else against a stranger's record.
+    Outbidding,
 }
 
 pub(super) const LIES: [Lie; 4] = [Lie::Hiding, Lie::Stale, Lie::Forging, Lie::Stalling];
@@ -74,6 +79,16 @@ impl Liar {
             Request::Greet(_) => Response::Member { address: self.address.to_bytes().to_vec().into(), time: u64::MAX },
             _ if self.lie == Lie::Stalling => Response::NotYet,
             Request::Leave(_) => Response::Noted,
+            Request::Read { address } if self.lie == Lie::Swapping => {
+                let record = self.kept.iter().find(|(other, _)| **other != address).map(|(_, record)| record.clone());
+                Response::Read { record, is_settled: true, is_full: false }
+            }
+            Request::Write { record } if self.lie == Lie::Outbidding => {
+                let earlier = self.kept.values().find(|earlier| earlier.k == record.k).cloned();
+                let forged = Record { v: sign_status(9, 9).bytes.into(), ..record.clone() };
+                self.keep(record);
+                Response::Written("Superseded", Some(earlier.unwrap_or(forged)))
+            }
             Request::Read { address } => {
                 Response::Read { record: self.kept.get(&address).cloned(), is_settled: true, is_full: false }
             }
@@ -93,6 +108,11 @@ impl Liar {
             Request::Take(records) => Response::Taken(records.into_iter().map(|record| self.keep(record)).collect()),
         }
     }
+}
+
+fn sign_status(signer: u8, version: u64) -> Value {
+    let signer = Keypair::ed25519_from_bytes([signer; 32]).unwrap();
+    Value::from_record(&SignedRecord::sign_in_the_clear(&signer, "status", version, "here", read_end()).unwrap())
 }
 
 /// Lets a liar join a network.
@@ -138,14 +158,29 @@ fn one_lying_owner_neither_hides_nor_forges_nor_turns_back_a_value() {
 
 #[test]
 fn a_reader_passes_over_a_forged_value() {
+    for lie in [Lie::Forging, Lie::Swapping] {
+        run(async |net| {
+            let network = Network::start(&net, 2, build_hashed).await;
+            let liar = start_liar(&net, &network, lie).await;
+            network.nodes.iter().for_each(|node| net.set_link_delay(node, &liar, Duration::ZERO));
+            net.advance(10 * SECOND).await;
+            let values = put_values(network.store(0), 0..10).await;
+            network.programs[0].backend.clone().write(values.iter().map(remove).collect()).unwrap();
+            expect_values(network.store(0), &values).await;
+        });
+    }
+}
+
+#[test]
+fn a_put_believes_no_winner_that_is_forged_or_older() {
     run(async |net| {
-        let network = Network::start(&net, 2, build_hashed).await;
-        let liar = start_liar(&net, &network, Lie::Forging).await;
-        network.nodes.iter().for_each(|node| net.set_link_delay(node, &liar, Duration::ZERO));
-        net.advance(10 * SECOND).await;
-        let values = put_values(network.store(0), 0..10).await;
-        network.programs[0].backend.clone().write(values.iter().map(remove).collect()).unwrap();
-        expect_values(network.store(0), &values).await;
+        let network = Network::start(&net, 2, build_signed).await;
+        let _liar = start_liar(&net, &network, Lie::Outbidding).await;
+        net.advance(MINUTE).await;
+        for version in [1, 2] {
+            let put = sign_status(1, version).put(network.store(0), DAY).await;
+            assert!(matches!(put, Err(Error::BadAnswer)), "version {version}: {put:?}");
+        }
     });
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `network`, `values` | run nodes with a store each, and look into their backends |
 //! | `liars` | are the owners that lie |
-//! | `calls`, `clocks`, `copies`, `disk`, `records`, `traffic` | test single promises |
+//! | `calls`, `clocks`, `copies`, `disk`, `hiding`, `records`, `traffic` | test single promises |
 //! | `story`, `ledger`, `contract` | play a seed, and check the whole contract on it |
 
 mod calls;
@@ -12,6 +12,7 @@ mod clocks;
 mod contract;
 mod copies;
 mod disk;
+mod hiding;
 mod ledger;
 mod liars;
 mod network;

@@ -33,6 +33,11 @@ pub(super) fn create_signer() -> Keypair {
     Keypair::ed25519_from_bytes([7; 32]).unwrap()
 }
 
+/// Returns the end of signed records, which is some weeks after the kit's first day.
+pub(super) fn read_end() -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(1_896_000_000)
+}
+
 impl Value {
     fn new(rule: impl Rule, key: &[u8], bytes: Vec<u8>) -> Self {
         let (address, sealed) = (OverlayAddr::hash(&[rule.public_key(key)]), rule.seal(key, bytes.clone()).unwrap());
@@ -45,9 +50,8 @@ impl Value {
         Self::new(ContentHash::new(), &ContentHash::key(&bytes), bytes)
     }
 
-    /// Signs a record that ends some weeks after the kit's first day.
     pub(super) fn sign(name: usize, version: u64, text: &str) -> Self {
-        let end = SystemTime::UNIX_EPOCH + Duration::from_secs(1_896_000_000);
+        let end = read_end();
         let record = SignedRecord::sign(&create_signer(), name.to_string(), version, format!("{text} {SECRET}"), end);
         Self::from_record(&record.unwrap())
     }

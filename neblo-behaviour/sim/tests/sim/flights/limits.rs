@@ -1,0 +1,86 @@
+//! What a hop cannot open, what it refuses to carry, and how many must show its key.
+
+use neblo_protocol::flight::Cargo;
+
+use super::*;
+
+/// Asks once, and returns the first flight with the cargo of the first reply.
+fn record_call(sim: &mut Simulation) -> (Flight, Cargo) {
+    let seen = Rc::<RefCell<(Option<Flight>, Option<Cargo>)>>::default();
+    let first = seen.clone();
+    sim.watch_frames(move |sent| match sent.frame {
+        Frame::Flight(FlightMessage::Flight(flight)) => _ = first.borrow_mut().0.get_or_insert(flight.clone()),
+        Frame::Flight(FlightMessage::Reply(reply)) => _ = first.borrow_mut().1.get_or_insert(reply.cargo.clone()),
+        _ => {}
+    });
+    assert!(ask(sim, 0, name_address(0)).is_ok());
+    let (flight, reply) = seen.take();
+    (flight.unwrap(), reply.unwrap())
+}
+
+/// The simulator's seals hide nothing, so the keys stand somewhere in the slots.
+fn has_key_for(flight: &Flight, cargo: &Cargo) -> bool {
+    let keys = StandInKeys::new(0);
+    let mut candidates = flight.slots.iter().flat_map(|slot| slot.array_windows());
+    candidates.any(|key| keys.decrypt(key, cargo).is_some())
+}
+
+#[test]
+fn the_keys_of_one_flight_open_neither_the_cargo_nor_the_reply_of_another() {
+    let mut sim = start_settled_ring(20, 5);
+    let (earlier, _) = record_call(&mut sim);
+    let (flight, reply) = record_call(&mut sim);
+    assert!(has_key_for(&flight, &flight.cargo) && has_key_for(&flight, &reply));
+    assert!(!has_key_for(&earlier, &flight.cargo), "the cargo");
+    assert!(!has_key_for(&earlier, &reply), "the reply");
+}
+
+#[test]
+fn a_hop_takes_the_flights_of_a_neighbour_at_a_limited_rate() {
+    let mut sim = start_ring(21, 4, Config::default().with_carry_rate(4_096));
+    sim.run(SETTLING);
+    let overloads = Rc::<RefCell<Vec<bool>>>::default();
+    let seen = overloads.clone();
+    sim.watch_frames(move |sent| {
+        if let Frame::Flight(FlightMessage::Lost(lost)) = sent.frame {
+            seen.borrow_mut().push(lost.is_overloaded);
+        }
+    });
+    for (from, id) in [(1, 1), (1, 2), (2, 3)] {
+        let flight = Flight { id: Some(id), slots: Default::default(), cargo: Cargo::default() };
+        sim.inject(from, 0, Frame::Flight(FlightMessage::Flight(flight)));
+    }
+    sim.run(Duration::from_millis(100));
+    assert_eq!(*overloads.borrow(), [false, true, false]);
+}
+
+#[test]
+fn one_accomplice_is_no_proof_of_a_neighbours_key() {
+    let (sender, marker, accomplice) = (0, 1, 2);
+    let mut sim = start_ring(22, 6, Config::default());
+    let advert = Rc::<RefCell<Option<Advert<u32>>>>::default();
+    let last = advert.clone();
+    sim.watch_frames(move |sent| {
+        if let Frame::Flight(FlightMessage::Advert(advert)) = sent.frame
+            && sent.from == marker
+        {
+            last.replace(Some(advert.clone()));
+        }
+    });
+    sim.run(SETTLING);
+    let marked = Advert { key: [7; 32], ..advert.take().unwrap() };
+    let mut is_used_after_showing = |members: &[u32]| {
+        for member in members {
+            sim.inject(marker, *member, Frame::Flight(FlightMessage::Advert(marked.clone())));
+        }
+        sim.run(SETTLING);
+        let hops = watch_hops(&mut sim);
+        for number in 0..30 {
+            start_request(&mut sim, sender, 1, name_address(number), false);
+            sim.run(Duration::from_millis(100));
+        }
+        hops.take().iter().any(|hop| hop.flight.is_some() && hop.to == marker)
+    };
+    assert!(!is_used_after_showing(&[sender, accomplice]));
+    assert!(is_used_after_showing(&[3]));
+}
