@@ -45,6 +45,11 @@ pub(crate) fn find_newer(earlier: &Root) -> Query {
     Query::Tag { key, value }
 }
 
+/// Returns the earlier version that a tag names.
+pub(crate) fn read_replaced((key, value): &(String, String)) -> Option<Root> {
+    parse_root(&format!("{}{value}", key.strip_prefix(REPLACES)?)).ok().filter(|_| is_version_tag(key))
+}
+
 impl Metadata {
     /// Adds a tag for each earlier version. The first one is the latest. Long tags of the user may leave no room.
     pub(crate) fn replace(&mut self, earlier: &[Root]) {

@@ -143,8 +143,18 @@ impl Downloads {
     /// Removes one download from the list, or all without an `id`. Running ones and all files stay. Returns the removed ones.
     pub(crate) async fn forget_transfers(&self, id: Option<u64>) -> Result<Vec<Transfer>, NodeProblem> {
         let row = id.map(|id| i64::try_from(id).map_err(|_| explain_missing(id))).transpose()?;
-        let forgotten = self.node.store().run(move |store| store.forget_downloads(row)).await?;
-        self.contents.remove_unused().await;
+        let contents = self.contents.clone();
+        let forget = move |store: &Store| {
+            let forgotten = store.forget_downloads(row)?;
+            forgotten.iter().for_each(|download| contents.outboards.release(download.root));
+            Ok(forgotten)
+        };
+        let forgotten = self.node.store().run(forget).await?;
+        match row {
+            Some(_) => self.contents.remove_released().await,
+            // Downloads that have left the list by themselves may have left their lists of files too.
+            None => self.contents.remove_unused().await,
+        }
         if let (Some(row), true) = (row, forgotten.is_empty()) {
             let found = self.node.store().run(move |store| store.download(row)).await?;
             return Err(match found {

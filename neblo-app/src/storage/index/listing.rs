@@ -19,7 +19,7 @@ use crate::{
             Metadata,
             inside::FileList,
             publisher::{Publisher, Signatures},
-            versions::find_newer,
+            versions::read_replaced,
         },
         query::Query,
     },
@@ -197,13 +197,17 @@ impl Listing {
     /// Finds out who has published the hits, and puts those last that are outdated.
     fn check_versions(&self, hits: &mut [Finding]) {
         let roots: BTreeSet<_> = hits.iter().map(|hit| hit.metadata.root).collect();
-        let versioned: Vec<_> = self.listed.values().filter(|it| !it.entry.tags.is_empty()).collect();
+        let mut successors = BTreeMap::<_, Vec<_>>::new();
+        for listed in self.listed.values() {
+            for earlier in listed.entry.tags.iter().filter_map(read_replaced) {
+                successors.entry(earlier).or_default().push(listed);
+            }
+        }
         let mut verdicts = BTreeMap::new();
         for root in roots {
             let same: Vec<_> = self.list_with_root(root).map(|(_, listed)| listed).collect();
-            let is_newer = Matcher::new(&find_newer(&root), Strictness::Words);
-            let newer: Vec<_> =
-                versioned.iter().filter(|it| it.entry.root != root && is_newer.matches(&it.entry)).collect();
+            let mut newer = successors.remove(&root).unwrap_or_default();
+            newer.retain(|it| it.entry.root != root);
             let is_outdated =
                 same.iter().all(|old| newer.iter().any(|new| new.signatures().may_replace(old.signatures())));
             let folders = same.iter().filter(|it| it.is_folder);
