@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, TcpStream};
 
+use neblo_behaviour::Clock;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -89,7 +90,7 @@ async fn the_port_closes_a_silent_connection() {
     tokio::time::advance(HEAD_TIMEOUT).await;
     tokio::time::resume();
     let mut socket = tokio::net::TcpStream::from_std(socket).unwrap();
-    tokio::time::timeout(HEAD_TIMEOUT, socket.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+    Clock::system().timeout(HEAD_TIMEOUT, socket.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
 }
 
 #[tokio::test]
