@@ -47,8 +47,21 @@ async fn validate(node: &Node<Subscriber>, accepts: bool) {
 
 /// Counts the bytes of NEBLO's frames, and not those of gossipsub.
 async fn count_sent(node: &Node<Subscriber>) -> u64 {
+    read_counter(node, "swarm_frame_bytes_out").await
+}
+
+async fn read_counter(node: &Node<Subscriber>, counter: &str) -> u64 {
     let counters = node.handle().status().await.unwrap().counters;
-    counters.into_iter().find(|(name, _)| *name == "swarm_frame_bytes_out").unwrap().1
+    counters.into_iter().find(|(name, _)| *name == counter).unwrap().1
+}
+
+/// The leader sees when a member begins to load it, and would link that to her first message.
+#[test]
+fn an_author_loads_the_catalogue_before_she_publishes() {
+    run(async |net| {
+        let (nodes, _) = start_subscribers(&net).await;
+        assert!(read_counter(&nodes[4], "swarm_sent_frames_catalogue").await > 0);
+    });
 }
 
 #[test]
