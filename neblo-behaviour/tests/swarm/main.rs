@@ -57,8 +57,13 @@ async fn announce(handle: &Handle, announcement: Announcement, allow_weak: bool)
     offer.wait_until_held(MINUTE).await.map(|()| offer)
 }
 
-/// Opens single anonymous streams, as the transfers of `neblo` do. Returns the row that they lead to, and both ends of each.
-async fn open_raw(server: &Handle, caller: &Handle, count: usize) -> (Offer, Vec<[AnonymousStream; 2]>) {
+/// Opens single anonymous streams, as the transfers of `neblo` do. `serve` gets the far end of each. Returns their row, and the near ends.
+async fn open_raw(
+    server: &Handle,
+    caller: &Handle,
+    count: usize,
+    serve: impl Fn(AnonymousStream),
+) -> (Offer, Vec<AnonymousStream>) {
     let mut incoming = server.incoming();
     let announcement = Announcement { secret: [9; 32], payload: b"raw".to_vec(), expiry_day: u32::MAX };
     let offer = announce(server, announcement, false).await.unwrap();
@@ -66,9 +71,9 @@ async fn open_raw(server: &Handle, caller: &Handle, count: usize) -> (Offer, Vec
     let hits = search::find(caller, b"raw").await;
     let mut streams = Vec::new();
     for _ in 0..count {
-        let accepting = async { incoming.next().await.unwrap().accept().await };
-        let (near, far) = futures::join!(caller.connect(&hits[0], false), accepting);
-        streams.push([near.unwrap(), far.unwrap()]);
+        let accepting = async { serve(incoming.next().await.unwrap().accept().await.unwrap()) };
+        let (near, ()) = futures::join!(caller.connect(&hits[0], false), accepting);
+        streams.push(near.unwrap());
     }
     (offer, streams)
 }

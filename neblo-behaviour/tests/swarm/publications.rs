@@ -204,7 +204,7 @@ fn download_while_a_relay_dies(blocks: usize) {
         let relay = bystanders.into_iter().max_by_key(|member| member.handle().relayed_bytes()).unwrap();
         assert!(relay.handle().relayed_bytes() >= received.len() as u64);
         relay.kill();
-        stream.read_to_end(&mut received).await.unwrap();
+        futures::io::copy(stream, &mut received).await.unwrap();
         assert!(received == content);
     });
 }

@@ -194,16 +194,14 @@ fn a_link_keeps_only_32_streams_that_nobody_reads() {
     run(async |net| {
         let nodes = net.start_nodes(4).await;
         let (cut, mut cuts) = tokio::sync::mpsc::channel(64);
-        let (_offer, streams) = open_raw(nodes[1].handle(), nodes[2].handle(), 35).await;
-        let mut unread = Vec::new();
-        for [near, mut far] in streams {
+        let flood = |mut stream: neblo_behaviour::internal::AnonymousStream| {
             let cut = cut.clone();
-            unread.push(near);
             tokio::spawn(async move {
-                while far.write_all(&[7; 16_000]).await.is_ok() {}
+                while stream.write_all(&[7; 16_000]).await.is_ok() {}
                 cut.send(()).await
             });
-        }
+        };
+        let (_offer, _unread) = open_raw(nodes[1].handle(), nodes[2].handle(), 35, flood).await;
         net.advance(60 * SECOND).await;
         assert!(cuts.len() >= 3 && cuts.len() < 35, "{}", cuts.len());
         cuts.close();

@@ -99,10 +99,9 @@ fn a_connection_keeps_its_share_beside_a_stream_that_fills_the_relays() {
     run(async |net| {
         let members = start_slow_circle(&net).await;
         let (_listener, caller, callee) = connect(members[1].handle(), members[2].handle()).await;
-        let (_offer, mut streams) = open_raw(members[1].handle(), members[2].handle(), 1).await;
-        let [near, far] = streams.remove(0);
-        tokio::spawn(pour(far));
-        let counts = [start_download(&caller, &callee).await, start_counting(near)];
+        let (_offer, mut raw) =
+            open_raw(members[1].handle(), members[2].handle(), 1, |far| drop(tokio::spawn(pour(far)))).await;
+        let counts = [start_download(&caller, &callee).await, start_counting(raw.remove(0))];
         net.advance(10 * SECOND).await;
         counts.iter().for_each(|bytes| bytes.store(0, Relaxed));
         net.advance(20 * SECOND).await;
