@@ -217,6 +217,7 @@ impl PartFile {
             self.save_now()?;
             return Err(error);
         }
+        self.state().unsaved = 0;
         // The user may open the file at once. On some network drives, nobody can read a locked one.
         let _ = self.file.unlock();
         if let Err(moved) = self.check_place(&self.destination)
@@ -233,6 +234,11 @@ impl PartFile {
             tracing::warn!(%error, "cannot remove the progress of a finished download");
         }
         Ok(self.destination.clone())
+    }
+
+    /// Whether it needs no saved progress, because [`Self::finish`] syncs it in a moment.
+    fn is_short_and_complete(&self) -> bool {
+        self.len <= MAX_SHORT && self.present() == self.len
     }
 
     /// Marks the file as a download, and sets date and mode. A replaced file passes on its mode.
@@ -365,12 +371,20 @@ impl Sink for PartFile {
     }
 
     fn save(&self) -> Result<(), PartError> {
-        // `finish` syncs a complete file.
-        let is_short_and_complete = self.len <= MAX_SHORT && self.present() == self.len;
-        if self.state().unsaved == 0 || is_short_and_complete {
+        if self.state().unsaved == 0 || self.is_short_and_complete() {
             return Ok(());
         }
         self.save_now()
+    }
+}
+
+impl Drop for PartFile {
+    fn drop(&mut self) {
+        let is_unsaved = self.state().unsaved > 0;
+        if is_unsaved && self.is_short_and_complete() {
+            // It was never finished, so `save` has relied on that in vain.
+            let _is_fetched_again = self.save_now();
+        }
     }
 }
 
