@@ -92,10 +92,11 @@ impl Node {
     ) -> Result<Self, NodeProblem> {
         integrity::check_start(data.path(), data.store(), &config)?;
         let data = Arc::new(data);
-        let net = Arc::new(Net::start(&config, data.clone(), attach).await?);
+        // These futures are large. Without their boxes, each caller would hold copies of them on its stack.
+        let net = Arc::new(Box::pin(Net::start(&config, data.clone(), attach)).await?);
         let handle = net.host().handle().clone();
-        let (service, tasks) =
-            Service::start(context::Context::new(net.clone(), data.clone(), config.clone()).await?).await?;
+        let context = Box::pin(context::Context::new(net.clone(), data.clone(), config.clone())).await?;
+        let (service, tasks) = Box::pin(Service::start(context)).await?;
         Ok(Self { net, handle, service, tasks, config, data })
     }
 
@@ -131,7 +132,7 @@ impl Node {
     ///
     /// It takes up to seven seconds, and about a minute more while keepers have not confirmed what the user has taken back or deleted.
     pub async fn leave(self) {
-        self.service.prepare_to_end().await;
+        Box::pin(self.service.prepare_to_end()).await;
         self.service.end_tunnels().await;
         self.net.host().unsubscribe().await;
         self.service.stop().await;

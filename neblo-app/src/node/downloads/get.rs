@@ -78,7 +78,7 @@ impl Downloads {
                 }
             },
             Wanted::Inside(inside) => {
-                let (link, inside) = self.find_inside(inside, allow_weak, timeout).await?;
+                let (link, inside) = Box::pin(self.find_inside(inside, allow_weak, timeout)).await?;
                 (link, Some(inside), Vec::new())
             }
         };
@@ -95,7 +95,7 @@ impl Downloads {
             ..DownloadRequest::new(link, PathBuf::new())
         };
         if stream {
-            return self.stream_file(download, events, waiting).await;
+            return Box::pin(self.stream_file(download, events, waiting)).await;
         }
         let (name, text, output) = (download.link.name.clone(), options.output.clone(), PathBuf::from(&options.output));
         let choosing = self.node.run_at(&output, move || {
@@ -164,7 +164,7 @@ impl Downloads {
         if download.link.kind == Kind::Collection {
             return Err(explain_other_view(download.destination.parent().unwrap_or(&download.destination)));
         }
-        self.stream_file(download, events, waiting).await
+        Box::pin(self.stream_file(download, events, waiting)).await
     }
 
     /// Sends a warning if anonymity is weak.
