@@ -468,6 +468,10 @@ fn a_folder_of_release_0_2_2_opens_whole_and_outlasts_a_lost_database() {
              ALTER TABLE downloads DROP COLUMN details; DROP INDEX publications_by_patch; DROP INDEX entries_by_patch;
              ALTER TABLE publications DROP COLUMN patch; ALTER TABLE collection_entries DROP COLUMN patch;
              ALTER TABLE collection_entries DROP COLUMN patched_len;
+             DROP INDEX downloads_by_destination; DROP INDEX downloads_by_root; DROP INDEX downloads_by_state;
+             DROP INDEX publications_by_source; DROP INDEX publications_by_copy; DROP INDEX withdrawals_by_owner;
+             DROP INDEX publications_by_root; CREATE INDEX publications_by_root ON publications (root);
+             ALTER TABLE publications DROP COLUMN name; DROP TABLE posted_revocations;
              DELETE FROM settings WHERE key != 'keeper'; PRAGMA user_version = 13",
         )
         .unwrap();

@@ -62,7 +62,7 @@ impl<'a> Keeper<'a> {
     }
 
     async fn is_asked_for_growing_copy(&self) -> bool {
-        let file = Metadata::file("growing".into(), [self.number + 10; 32], 4);
+        let file = Metadata::file("growing".into(), [self.number + 10; 32], 1_000_000);
         let _publishers_row = self.circle.offer(|_| self.circle.write_leased(&file, file.root)).await;
         let write = |key: &_| Declined::default().add_to(KeeperMark::encode(&self.identity, key), &self.identity, key);
         let taking_all = self.circle.offer(write).await;
