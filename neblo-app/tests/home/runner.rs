@@ -12,7 +12,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use crate::lab::Lab;
 
 /// Labs that run at once. Their nodes often wait for timers, but this many fill two cores.
-const THREADS: usize = 12;
+const THREADS: usize = 18;
 
 /// Time after which a whole test hangs. On a busy machine, the longest takes over four minutes.
 const TEST_HANG_LIMIT: Duration = Duration::from_secs(15 * 60);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use futures::{FutureExt, StreamExt};
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
@@ -124,8 +125,13 @@ impl Testnet {
 
     /// Starts such a node on a machine that you have [configured](Machine::configure).
     pub async fn start_node_on(&self, machine: Machine) -> Node {
-        Node::start(machine, Network::new(|_, neblo| neblo)).await
+        start_plain_node(machine).await
     }
+}
+
+/// An `async fn` is compiled by each crate that awaits it. With this box, the kit compiles the swarm once, and its users' tests share that.
+fn start_plain_node(machine: Machine) -> LocalBoxFuture<'static, Node> {
+    Node::start(machine, Network::new(|_, neblo| neblo)).boxed_local()
 }
 
 impl<B: NetworkBehaviour + Send> Node<B> {

@@ -13,6 +13,7 @@ use crate::behaviour::{Behaviour, build_behaviour};
 use crate::cause::Cause;
 use crate::network_monitor::NetworkMonitor;
 use crate::own_behaviour::{Both, OwnBehaviour};
+use crate::swarm::AnySwarm;
 use crate::transport::{BoxedTransport, MAX_STREAMS_PER_NEIGHBOUR, build_transport};
 use crate::{builder::Builder, error::Error};
 
@@ -27,9 +28,8 @@ impl Builder {
     /// The node is in no network, or the system refuses a transport or an address.
     pub async fn start(mut self) -> Result<Host, Error> {
         let membership = self.apply_membership()?;
-        let Parts { transport, behaviour, config } = build_parts(&mut self)?;
-        let swarm = Swarm::new(transport, behaviour, self.identity.public().to_peer_id(), config);
-        Host::start(self, membership, Box::new(swarm)).await
+        let swarm = build_swarm(&mut self)?;
+        Host::start(self, membership, swarm).await
     }
 
     /// Starts the host with a behaviour of your own in its swarm. To add several, derive `NetworkBehaviour` for a struct of them.
@@ -67,6 +67,12 @@ pub(crate) struct Parts {
     pub(crate) transport: BoxedTransport,
     pub(crate) behaviour: Behaviour,
     pub(crate) config: libp2p::swarm::Config,
+}
+
+/// Outside of an `async fn`, the swarm is compiled once in this crate, and not again in each program.
+fn build_swarm(builder: &mut Builder) -> Result<Box<dyn AnySwarm>, Error> {
+    let Parts { transport, behaviour, config } = build_parts(builder)?;
+    Ok(Box::new(Swarm::new(transport, behaviour, builder.identity.public().to_peer_id(), config)))
 }
 
 pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
