@@ -83,5 +83,5 @@ fn recorded_lifetimes_are_replayed() {
 fn the_same_seed_gives_the_same_run() {
     // Some peers have left by then, because the shortest lifetime is 26 minutes.
     let trace = |seed| format!("{:016x}", run(seed, small(PathPolicy::hardened()), 40).trace());
-    assert_eq!([trace(7), trace(8)], ["0af298cc6f8be830", "de68914b2d21db76"]);
+    assert_eq!([trace(7), trace(8)], ["75826be4e7a26329", "61636b876a97f496"]);
 }
