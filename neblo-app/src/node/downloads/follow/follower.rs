@@ -231,7 +231,7 @@ impl Downloads {
             let row = course.row;
             self.node.store().run(move |store| store.change_follow(row, |follow| follow.fetched = Some(root))).await?;
             // Each version leaves its list of files.
-            self.contents.remove_unused().await;
+            self.contents.remove_released().await;
             return Ok(());
         };
         let before = course.failed.filter(|(failed, ..)| *failed == root).map_or(0, |(_, count, _)| count);

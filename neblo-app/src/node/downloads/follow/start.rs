@@ -23,7 +23,7 @@ use crate::{
     storage::{
         content::{Extras, Outboards, Root},
         mount::is_empty_folder,
-        store::{Download, DownloadId, DownloadState, Follow, NewDownload},
+        store::{Download, DownloadId, DownloadState, Follow, NewDownload, Store},
     },
 };
 
@@ -71,7 +71,13 @@ impl Downloads {
         }
         let version =
             NewDownload { target: Target::Link(link), destination, part, size, overwrite, hidden, allow_weak };
-        self.node.store().run(move |store| store.set_download_version(row, &version)).await?;
+        let (contents, replaced) = (self.contents.clone(), saved.root);
+        let save = move |store: &Store| {
+            store.set_download_version(row, &version)?;
+            contents.outboards.release(replaced);
+            Ok(())
+        };
+        self.node.store().run(save).await?;
         if whole_size.is_some() {
             // Its publisher may be away.
             let mut progress = DownloadProgress::new(describe_start(row, size, size, &download), 0);
