@@ -360,6 +360,35 @@ fn sources_above_at_and_below_a_path_are_related_to_it() {
     assert_eq!(found, paths[..4].iter().map(PathBuf::from).collect::<Vec<_>>());
 }
 
+/// Returns the steps of the database for the whole life of one download.
+fn count_steps_of_download(store: &Store) -> usize {
+    let steps = store.count_steps();
+    let new = download([0; 32], "/elsewhere/one");
+    assert_eq!(store.last_download_of(&[0; 32]).unwrap(), None);
+    assert!(store.downloads_to(&new.destination).unwrap().is_empty());
+    assert!(store.list_related_sources(&new.destination).unwrap().is_empty());
+    assert!(store.partial_downloads().unwrap().is_empty());
+    let id = store.add_download(&new, &Default::default()).unwrap();
+    store.set_download_state(id, DownloadState::Done, None).unwrap();
+    assert_eq!(store.forget_downloads(Some(id)).unwrap().len(), 1);
+    steps.load(std::sync::atomic::Ordering::Relaxed)
+}
+
+#[test]
+fn a_download_reads_no_finished_downloads_and_no_publications() {
+    const OTHERS: u8 = 250;
+    let (_dir, store) = open();
+    let alone = count_steps_of_download(&store);
+    for number in 1..=OTHERS {
+        let id = store.add_download(&download([number; 32], &format!("/tmp/{number}")), &Default::default()).unwrap();
+        store.set_download_state(id, DownloadState::Done, None).unwrap();
+        let shared = Publication { path: format!("/shared/{number}").into(), ..publication([number; 32]) };
+        store.put_publication(&shared, &[]).unwrap();
+    }
+    let among_others = count_steps_of_download(&store);
+    assert!(among_others < alone + usize::from(OTHERS), "{alone} steps alone, and {among_others} among others");
+}
+
 #[test]
 fn the_last_download_that_fits_can_be_resumed() {
     let (_dir, store) = open();
