@@ -124,28 +124,29 @@ fn the_consent_of_a_command_reaches_no_later_member_even_after_another_command()
 }
 
 #[test]
-fn the_consent_of_a_waiting_download_rests_while_a_later_member_is_online() {
-    neblo_testing::run(async |net| {
-        let club = Club::found(&net).await;
-        let ann = club.start("ann").await;
-        let target = club.publish(&club.lea, "photo", true).await;
-        club.lea.node().service().set_consent(false).await.unwrap();
-        let fetched = club.dir.path().join("fetched");
-        let output = fetched.display().to_string();
-        let request =
-            GetRequest { target, output, allow_weak: true, timeout_ms: Some(900_000), ..GetRequest::default() };
-        ann.node().service().accept_command_consent(true).await.unwrap();
-        let visit_of_eve = async {
-            net.advance(Duration::from_secs(5)).await;
-            let eve = club.start("eve").await;
-            club.lea.node().service().set_consent(true).await.unwrap();
-            net.advance(2 * MINUTE).await;
-            assert!(!fetched.exists());
-            club.leave(eve).await;
-        };
-        let mut ignore_progress = |_, _| {};
-        tokio::join!(ann.get_once(request, &mut ignore_progress), visit_of_eve).0.unwrap();
-    });
+fn the_consent_of_a_waiting_download_reaches_no_later_member() {
+    for has_newcomer in [false, true] {
+        neblo_testing::run(async |net| {
+            let club = Club::found(&net).await;
+            let ann = club.start("ann").await;
+            let target = club.publish(&club.lea, "photo", true).await;
+            club.lea.node().service().set_consent(false).await.unwrap();
+            let output = club.dir.path().join("fetched").display().to_string();
+            let request =
+                GetRequest { target, output, allow_weak: true, timeout_ms: Some(900_000), ..GetRequest::default() };
+            ann.node().service().accept_command_consent(true).await.unwrap();
+            let serving_again = async {
+                net.advance(Duration::from_secs(5)).await;
+                let eve = if has_newcomer { Some(club.start("eve").await) } else { None };
+                club.lea.node().service().set_consent(true).await.unwrap();
+                eve
+            };
+            let mut ignore_progress = |_, _| {};
+            let (fetched, _eve) = tokio::join!(ann.get_once(request, &mut ignore_progress), serving_again);
+            let is_too_weak = fetched.as_ref().is_err_and(|problem| problem.message.contains("only 3"));
+            assert!(if has_newcomer { is_too_weak } else { fetched.is_ok() }, "{fetched:?}");
+        });
+    }
 }
 
 #[test]
