@@ -20,7 +20,7 @@ pub struct Status {
     /// Whether the network has no secret, so that anybody can join.
     #[serde(default)]
     pub(crate) is_open: bool,
-    /// Whether the node can publish and search: its ring has four nodes or more. Missing paths are built on demand.
+    /// Whether the node can publish and search: enough people are online, and it has caught up with its leader.
     pub ready: bool,
     /// The files and services that wait on purpose, each with cause and end, in words.
     #[serde(default)]

@@ -61,9 +61,10 @@ pub(super) fn script_host_on(machine: &Machine, key: &Keypair) -> Behaviour {
     script_with(machine, key, Config::default(), SwarmConfig::default().for_host())
 }
 
-/// Creates a scripted guest, which may have a limit of peers.
+/// Creates a scripted guest, which may have a limit of peers. It closes surplus connections, because the kit has no idle time-out.
 pub(super) fn script_guest_on(machine: &Machine, max_peers: Option<usize>) -> Behaviour {
-    script_with(machine, machine.identity(), Config::default(), SwarmConfig::default().with_max_peers(max_peers))
+    let swarm = SwarmConfig::default().with_max_peers(max_peers).with_closing_surplus(true);
+    script_with(machine, machine.identity(), Config::default(), swarm)
 }
 
 fn script_with(machine: &Machine, key: &Keypair, config: Config, swarm: SwarmConfig) -> Behaviour {

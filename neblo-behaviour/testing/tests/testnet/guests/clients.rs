@@ -132,3 +132,19 @@ fn a_home_whose_only_public_peer_has_a_name_is_a_client() {
         assert!(is_client(&home));
     });
 }
+
+#[test]
+#[ignore = "runs in .ci/long-tests"]
+fn ten_homes_with_ipv6_beside_four_servers_lose_no_question_and_no_call() {
+    run_seeds(1..=3, async |net| {
+        let mut all = start_mixed(&net, 4, 0).await;
+        for number in 1..=10 {
+            let (home, _) = start_home_with_ipv6(&net, &all[0], number).await;
+            all.push(home);
+        }
+        net.advance(5 * MINUTE).await;
+        assert!(all[4..].iter().all(is_client));
+        expect_answers(&all).await;
+        expect_calls(&all).await;
+    });
+}
