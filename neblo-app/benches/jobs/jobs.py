@@ -220,7 +220,7 @@ def clean(trial: Trial) -> None:
     link = find_hit(trial, folder)["link"]
     photo = trial.inputs.random.choice(list_files(folder))
     copies = trial.inputs.make_folder()
-    trial.circle.far.api.get([f"{link.rstrip('/')}/{photo.name}"], str(copies))
+    trial.circle.far.api.get([f"{link}/{photo.name}"], str(copies))
     check_cleaned(copies / photo.name)
     # The node would go on making thumbnails.
     trial.caller.run("unpublish", text=link)
@@ -244,10 +244,11 @@ def make_thumbnails(trial: Trial) -> None:
     near = trial.circle.near
     folder = trial.inputs.write_photos(trial.size)
     with trial.measure(read_processor_seconds):
-        link = near.run("publish", folder)[0]["link"]
+        # With copies, the node would also wait for a keeper.
+        link = near.run("publish", folder, "--no-copies")[0]["link"]
         wait_until(lambda: not any(it.get("awaits_previews") for it in near.api.call("publications")), pause=0.1)
     for photo in list_files(folder):
-        assert near.api.fetch_thumbnail(f"{link.rstrip('/')}/{photo.name}")
+        assert near.api.fetch_thumbnail(f"{link}/{photo.name}")
     near.run("unpublish", link)
 
 

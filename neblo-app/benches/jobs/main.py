@@ -38,6 +38,7 @@ from contextlib import ExitStack, closing, contextmanager
 from itertools import product
 from pathlib import Path
 from random import Random
+from traceback import extract_tb
 
 from circle import Circle
 from inputs import Inputs
@@ -107,7 +108,8 @@ class Runner:
                         job.run(trial)
                     self.table.add(job, interface, trial)
                 except (Exception, Overdue) as error:
-                    self.table.add_failure(job, interface, f"at {size} {job.unit}: {error!r}")
+                    calls = " > ".join(frame.name for frame in extract_tb(error.__traceback__))
+                    self.table.add_failure(job, interface, f"at {size} {job.unit}, in {calls}: {error!r}")
                     stack.close()
                     self.close()
                     caller = None

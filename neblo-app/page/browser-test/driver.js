@@ -1,12 +1,12 @@
 // Does the jobs of `neblo-app/benches/jobs` on the page. It reads and answers lines of JSON, like the drivers of the clients.
 // It clicks and looks inside the page, because Playwright's own search by role takes seconds in a long list.
 
+import { basename } from 'node:path';
 import { createInterface } from 'node:readline';
 import { browser, drop } from './browser.js';
 
 const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
-const takeName = path => path.split('/').findLast(Boolean);
-const takeLinkName = link => decodeURIComponent(takeName(link));
+const takeLinkName = link => new URL(link).searchParams.get('name');
 
 /** Waits for the frame in which `find` has a result, and returns that. `find` runs in the page. */
 function waitFor(find, argument) {
@@ -53,8 +53,8 @@ const verbs = {
   },
   async publish({ paths: [path] }) {
     await drop(page, [path]);
-    await click(`[aria-label="Share: ${takeName(path)}"]`);
-    await waitFor((name, names) => names('.shared').includes(name), takeName(path));
+    await click(`[aria-label="Share: ${basename(path)}"]`);
+    await waitFor((name, names) => names('.shared').includes(name), basename(path));
   },
   async unpublish({ text }) {
     await go('share');

@@ -100,7 +100,9 @@ impl Member {
     }
 
     async fn list_posts(&self, topic: &str) -> Result<Value> {
-        let mut posts = self.files.handle().topic(topic)?.read();
+        let topic = self.files.handle().topic(topic)?;
+        // Only a reader with a cursor says when it has caught up.
+        let mut posts = topic.read_from(topic.read().cursor());
         let mut notes = Vec::new();
         while let Some(TopicEvent::Posted(post)) = posts.next().await {
             notes.push(String::from_utf8_lossy(post.payload()).into_owned());
