@@ -43,10 +43,13 @@ export const get = async path => (await send('GET', path)).json();
 export const post = async (path, request) => (await send('POST', path, JSON.stringify(request))).json();
 export const put = (path, file, signal) => send('PUT', path, file, signal);
 
-/** Reads the files of a form first. Chromium sends thousands of small ones faster then. */
-export async function postForm(path, form, signal) {
-  const packed = new Response(form);
-  return send('POST', path, await packed.arrayBuffer(), signal, packed.headers.get('content-type'));
+/** Sends pairs of a name and a file as a form. Chromium reads thousands of small files in half the time in one `Blob` as in a `FormData`.
+ * Each name must be URL-encoded. */
+export async function postFiles(path, files, signal) {
+  const boundary = crypto.randomUUID();
+  const parts = files.flatMap(([name, file]) => [`\r\n--${boundary}\r\nContent-Disposition: form-data; name="${name}"\r\n\r\n`, file]);
+  const form = new Blob([...parts, `\r\n--${boundary}--\r\n`]);
+  return send('POST', path, await form.arrayBuffer(), signal, `multipart/form-data; boundary=${boundary}`);
 }
 
 /** Yields the events of a long answer. Leaving the loop ends the request. */

@@ -1,5 +1,5 @@
-// Reads the files and folders that the user drops or chooses. Each becomes `{ name, isFolder, list }`. `list` returns its files with their
-// paths, which begin with its name.
+// Reads the files and folders that the user drops or chooses. Each becomes `{ name, isFolder, list }`. `list` returns `{ path, open }` for
+// each of its files. The path begins with its name, and `open` returns the `File`.
 
 import { findRole, isPicture } from './albums.js';
 import { splitName } from './format.js';
@@ -24,10 +24,10 @@ function readDropped(item) {
   return entry?.isDirectory ? { name: entry.name, isFolder: true, list: () => listEntry(entry, entry.name) } : readFile(item.getAsFile());
 }
 
-const readFile = file => ({ name: file.name, isFolder: false, list: async () => [{ path: file.name, file }] });
+const readFile = file => ({ name: file.name, isFolder: false, list: async () => [{ path: file.name, open: () => file }] });
 
 async function listEntry(entry, path) {
-  if (entry.isFile) return [{ path, file: await new Promise((done, fail) => entry.file(done, fail)) }];
+  if (entry.isFile) return [{ path, open: () => new Promise((done, fail) => entry.file(done, fail)) }];
   const [reader, found] = [entry.createReader(), []];
   // A browser hands out the entries of a folder in batches.
   for (let batch; (batch = await new Promise((done, fail) => reader.readEntries(done, fail))).length; ) {
@@ -47,11 +47,11 @@ export function gatherAlbum(sources, name, least) {
 export function makeAlbum(sources, name) {
   const list = async () => {
     const [files, taken] = [(await Promise.all(sources.map(source => source.list()))).flat(), new Set()];
-    return files.map(({ path, file }) => {
+    return files.map(({ path, open }) => {
       const { stem, ending } = splitName(path);
       for (let number = 2; taken.has(path.toLowerCase()); number++) path = `${stem} (${number})${ending}`;
       taken.add(path.toLowerCase());
-      return { path: `${name}/${path}`, file };
+      return { path: `${name}/${path}`, open };
     });
   };
   return { name, isFolder: true, isAlbum: true, list };

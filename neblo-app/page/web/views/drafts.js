@@ -2,7 +2,7 @@
 // A draft from the chooser has a `path`, and stays where it is. A browser does not tell where a dropped file is, so the node gets a copy.
 
 import { isPicture } from '../albums.js';
-import { post, postForm, put, stream } from '../api.js';
+import { post, postFiles, put, stream } from '../api.js';
 import { h } from '../dom.js';
 import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
@@ -61,29 +61,42 @@ function listBatches(files) {
   const batches = [];
   let room = 0;
   for (const entry of files) {
-    if (entry.file.size > room || batches.at(-1)?.length === BATCH_FILES || !batches.length) batches.push([]), (room = BATCH_BYTES);
+    if (entry.file.size > room || !batches.length) batches.push([]), (room = BATCH_BYTES);
     batches.at(-1).push(entry);
     room -= entry.file.size;
   }
   return batches;
 }
 
+const measure = files => files.reduce((sum, { file }) => sum + file.size, 0);
+
+/** Opens the files of a draft as they are needed, because that takes as long as sending them. Until the last one, it estimates their size. */
+async function* openBatches(draft, entries) {
+  for (let opened = 0, size = 0; opened < entries.length; ) {
+    const files = await Promise.all(entries.slice(opened, opened + BATCH_FILES).map(async ({ path, open }) => ({ path, file: await open() })));
+    opened += files.length;
+    size += measure(files);
+    draft.total = (size * entries.length) / opened;
+    yield* listBatches(files);
+  }
+}
+
 async function copy(draft) {
   const { signal } = draft.request;
-  const files = await draft.list();
+  const entries = await draft.list();
   if (signal.aborted) return;
-  if (!files.length) throw new Error(words.noFiles);
-  Object.assign(draft, { total: files.reduce((sum, { file }) => sum + file.size, 0), files: files.length, copied: 0 });
+  if (!entries.length) throw new Error(words.noFiles);
+  Object.assign(draft, { files: entries.length, copied: 0 });
   draft.id = await post('/v1/drafts', { name: draft.name });
   const describe = ({ path, file }) => new URLSearchParams({ path, modified: Math.max(0, file.lastModified) });
-  const batches = listBatches(files);
+  const batches = openBatches(draft, entries);
   const send = async () => {
-    for (let batch; (batch = batches.shift()); redraw()) {
-      const form = new FormData();
-      if (batch.length > 1) batch.forEach(entry => form.append(describe(entry), entry.file, '-'));
-      await (batch.length > 1 ? postForm(`/v1/drafts/${draft.id}/files`, form, signal) : put(`/v1/drafts/${draft.id}?${describe(batch[0])}`, batch[0].file, signal));
-      draft.done += batch.reduce((sum, { file }) => sum + file.size, 0);
+    for await (const batch of batches) {
+      if (batch.length > 1) await postFiles(`/v1/drafts/${draft.id}/files`, batch.map(entry => [describe(entry), entry.file]), signal);
+      else await put(`/v1/drafts/${draft.id}?${describe(batch[0])}`, batch[0].file, signal);
+      draft.done += measure(batch);
       draft.copied += batch.length;
+      redraw();
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, send));
