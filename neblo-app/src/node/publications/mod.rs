@@ -8,6 +8,7 @@
 //! | publishes a file or folder | `publish`, `describing`, `scan`, `source`; `drafts` takes those of the page |
 //! | cleans their files, and names those that reveal something | `reading`, `known`, `findings`, `cleaned`, `inspection` |
 //! | applies the choices of earlier versions, and takes those back | `versions`, `replacement` |
+//! | runs many such calls side by side | `permits` |
 //! | withdraws rows that outlast their offers | `withdrawals` |
 //! | checks a keeper's copy, or brings one for a batch | `visit`, `deposits` |
 //! | takes publications back, or their consent to weak anonymity | `unpublish`, `consent` |
@@ -36,6 +37,7 @@ mod losses;
 mod lost_sources;
 mod moves;
 mod new_versions;
+mod permits;
 mod previews;
 mod previews_repair;
 mod publish;
@@ -57,10 +59,11 @@ mod withdrawals;
 
 use std::sync::Arc;
 
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 use self::{
-    checks::OverdueChecks, executor::Executor, losses::RenamedFiles, moves::MovedSources, source_check::EditedFiles,
+    checks::OverdueChecks, executor::Executor, losses::RenamedFiles, moves::MovedSources, permits::Permits,
+    source_check::EditedFiles,
 };
 use super::{
     contents::Contents, context::Context, path_locks::PathLocks, served_streams::ServedStreams, uploads::Uploads,
@@ -77,30 +80,6 @@ pub(crate) struct Publications {
     sources: Arc<Sources>,
     overdue: Arc<OverdueChecks>,
     permits: Arc<Permits>,
-}
-
-/// Most calls that publish at once, and most that unpublish. Further ones wait. Each may hold a thread while the database syncs.
-const MAX_CALLS: usize = 128;
-
-/// Limits the work that runs side by side.
-#[derive(Debug)]
-struct Permits {
-    publishing: Semaphore,
-    unpublishing: Semaphore,
-    /// For reading single small files. Together, they take no more memory than those of one folder.
-    reading: Semaphore,
-    depositing: Semaphore,
-}
-
-impl Default for Permits {
-    fn default() -> Self {
-        Self {
-            publishing: Semaphore::new(MAX_CALLS),
-            unpublishing: Semaphore::new(MAX_CALLS),
-            reading: Semaphore::new(reading::count_threads()),
-            depositing: Semaphore::new(deposits::MAX_DEPOSITS),
-        }
-    }
 }
 
 /// Coordinates the work on sources, and saves reading them again. Nothing here decides what is shown.

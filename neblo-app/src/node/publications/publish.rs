@@ -107,7 +107,7 @@ impl Publications {
         mut options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
-        let _permit = self.permits.publishing.acquire().await;
+        let _permit = self.permits.publishing.begin().await;
         let path = PathBuf::from(&options.path);
         let (publications, at) = (self.clone(), path.clone());
         let real_path = self.node.run_at(&path, move || Ok(at.canonicalize().unwrap_or(at))).await?;
@@ -309,6 +309,7 @@ impl Publications {
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
+        self.permits.publishing.gather(self.node.clock()).await;
         let reserving =
             self.executor.run(scope, move |turn| Ok((turn.reserve_key(&version, &source.entries)?, version, source)));
         let (new_key, mut version, source) = reserving.await?;

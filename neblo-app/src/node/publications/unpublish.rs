@@ -24,7 +24,7 @@ impl Publications {
     pub(crate) async fn unpublish(&self, request: UnpublishRequest) -> Result<Unpublished, NodeProblem> {
         let target = self.node.parse_target(&request.target)?;
         let root = *target.root();
-        let _permit = self.permits.unpublishing.acquire().await;
+        let _permit = self.permits.unpublishing.begin().await;
         let keys = Key::list_for_content(root);
         let own =
             BTreeSet::from_iter(self.executor.select_by(&keys, |it| Some(it.record.version.lessor.as_ref()?.key)));
@@ -60,6 +60,7 @@ impl Publications {
         }
         let unpublished = self.describe_publications(chosen.clone()).await;
         let lost = chosen.iter().find(|it| it.is_unreadable && it.lessor.is_none()).map(|it| it.name().to_owned());
+        self.permits.unpublishing.gather(self.node.clock()).await;
         let mut kept = Vec::new();
         for Version { publication, lessor, .. } in chosen {
             // The catalogue may lose the copies meanwhile.
