@@ -330,15 +330,20 @@ impl Turn<'_> {
         Ok(())
     }
 
-    pub(super) fn run_round(&self, row: PublicationRow, round: Round) {
+    /// Returns whether there was anything to do.
+    pub(super) fn run_round(&self, row: PublicationRow, round: Round) -> bool {
         let is_listed = |slot: &Slot| {
             let key = slot.record.new_key.map(|(key, _)| key);
             slot.offers.iter().any(|rows| Some(rows.key) == key && rows.offer.state() == OfferState::Held)
         };
         let listed = (self.0.inspect(row, is_listed) == Some(true)).then_some(Event::NewKeyListed);
+        let mut has_acted = false;
         for event in listed.into_iter().chain([Event::Round(round)]) {
-            let _is_saved_later = self.carry_out(row, event);
+            let actions = self.decide(row, event).unwrap_or_default();
+            has_acted |= !actions.is_empty();
+            let _is_saved_later = self.act(row, actions);
         }
+        has_acted
     }
 
     /// Applies an event. Returns what the next version inherits, or fails if the database refuses the change.
@@ -371,6 +376,10 @@ impl Turn<'_> {
     }
 
     fn carry_out(&self, row: PublicationRow, event: Event) -> Result<Vec<Predecessor>, NodeProblem> {
+        self.act(row, self.decide(row, event).unwrap_or_default())
+    }
+
+    fn act(&self, row: PublicationRow, actions: Vec<Action>) -> Result<Vec<Predecessor>, NodeProblem> {
         let executor = self.0;
         let store = self.node().store();
         let mut inherited = Vec::new();
@@ -380,7 +389,7 @@ impl Turn<'_> {
         let mut failure = None;
         let change =
             |change: &mut dyn FnMut(&mut Slot)| executor.table.lock().get_mut(row).into_iter().for_each(change);
-        for action in self.decide(row, event).unwrap_or_default() {
+        for action in actions {
             match action {
                 Action::Save(version) => {
                     let Version { publication, choices, lessor, .. } = *version;

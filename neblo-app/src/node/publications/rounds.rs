@@ -21,8 +21,8 @@ use crate::{
 /// Pauses between rounds take ten times as long as the last one, within these bounds. A round then waits for a change or a deadline.
 const LEAST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// Fewer rows are not worth a thread of their own in a round.
-const LEAST_ROWS_FOR_THREAD: usize = 256;
+/// A round takes further threads once so many rows had something to do.
+const BUSY_ROWS_FOR_THREADS: usize = 16;
 /// Most visits at once.
 const MAX_VISITS: usize = 4;
 /// A look at the sources is repeated if the node joins more than this time after it.
@@ -105,7 +105,9 @@ impl Publications {
             let has_holder = self.has_any_for_later() && !self.node.list_holding_keepers().await.is_empty();
             let rows = self.list_rows();
             let has_rows = !rows.is_empty();
-            self.run_round(&rows, Round { loaded_at, is_first, has_holder }).await;
+            if has_rows {
+                self.run_round(rows, Round { loaded_at, is_first, has_holder }).await;
+            }
             clock.sleep(clock.elapsed(began).saturating_mul(10).clamp(LEAST_PAUSE, LONGEST_PAUSE)).await;
             let due = self.executor.select(|slot| slot.record.due_at).into_iter().min();
             tokio::select! {
@@ -122,13 +124,25 @@ impl Publications {
         }
     }
 
-    /// Many publications take several threads, because each may have something to save.
-    async fn run_round(&self, rows: &[PublicationRow], round: Round) {
+    /// Most rounds find nothing to do, which one thread sees fastest. If much is to be saved, several threads share the syncs.
+    async fn run_round(&self, rows: Vec<PublicationRow>, round: Round) {
+        let executor = self.executor.clone();
+        let run = move |row| executor.take_turn(Scope::Row(row), |turn| turn.run_round(row, round));
+        let run_alone = run.clone();
+        let beginning = tasks::spawn_blocking(move || {
+            let (mut rest, mut busy) = (rows.into_iter(), 0);
+            while busy < BUSY_ROWS_FOR_THREADS
+                && let Some(row) = rest.next()
+            {
+                busy += usize::from(run_alone(row));
+            }
+            Vec::from_iter(rest)
+        });
+        let rest = beginning.await.unwrap_or_default();
         let mut threads = Vec::new();
-        for some in rows.chunks(rows.len().div_ceil(MAX_TURNS).max(LEAST_ROWS_FOR_THREAD)) {
-            let (executor, some) = (self.executor.clone(), some.to_vec());
-            let run = move |row| executor.take_turn(Scope::Row(row), |turn| turn.run_round(row, round));
-            threads.push(tasks::spawn_blocking(move || some.into_iter().for_each(run)));
+        for some in rest.chunks(rest.len().div_ceil(MAX_TURNS).max(1)) {
+            let (run, some) = (run.clone(), some.to_vec());
+            threads.push(tasks::spawn_blocking(move || some.into_iter().for_each(|row| _ = run(row))));
         }
         join_all(threads).await;
     }
