@@ -32,7 +32,7 @@ pub enum Failure {
     Overloaded,
     /// The call has reached a limit of NEBLO. [`retry_after`](Self::retry_after) says when to try again.
     #[error("{}: {}", .0, .0.advise())]
-    LimitReached(Limit),
+    LimitReached(#[source] Limit),
     /// No answer came in time.
     #[error("no answer came in time")]
     TimedOut,
@@ -188,7 +188,7 @@ impl Failure {
             Self::Overloaded | Self::NotYet => (ErrorKind::ResourceBusy, true),
             Self::DataLeftBehind(_) => (ErrorKind::ConnectionAborted, false),
             Self::StreamRefused(Refusal::Full) => (ErrorKind::ConnectionRefused, true),
-            Self::LimitReached(limit) => (ErrorKind::QuotaExceeded, limit.retry_after().is_some()),
+            Self::LimitReached(limit) => (ErrorKind::QuotaExceeded, limit.is_retryable()),
             Self::NotSaved => (ErrorKind::StorageFull, false),
             Self::NextHopDied
             | Self::NoHolder

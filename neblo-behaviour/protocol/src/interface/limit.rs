@@ -94,6 +94,11 @@ pub enum Limit {
 }
 
 impl Limit {
+    /// Returns whether it frees itself, so that the same call can succeed later.
+    pub fn is_retryable(&self) -> bool {
+        self.retry_after().is_some()
+    }
+
     /// Returns `None` if the program must give something up first.
     pub(super) fn retry_after(self) -> Option<Duration> {
         match self {

@@ -13,8 +13,13 @@ use crate::swarm::address::{ip, is_circuit};
 const HOME_PREFIX: u8 = 56;
 
 /// Returns whether an address works only on one machine, or in a private network.
-pub(crate) fn is_private(address: &Multiaddr) -> bool {
+fn is_private(address: &Multiaddr) -> bool {
     matches!(classify(address), Some(Scope::Machine | Scope::Private))
+}
+
+/// Returns whether an own address is worth a try before it is confirmed. A machine with a public IPv4 address is behind no home router.
+pub(crate) fn is_likely_open(own: &Multiaddr) -> bool {
+    is_public_endpoint(own) && ip(own).is_some_and(|host| host.is_ipv4())
 }
 
 impl Facts {

@@ -34,7 +34,7 @@ mod selection;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use dialability::is_private;
+pub(crate) use dialability::is_likely_open;
 pub use disclosure::Disclosure;
 pub use evidence::Evidence;
 pub use facts::Facts;

@@ -23,7 +23,7 @@ pub(super) struct OwnAddresses {
     dirty: bool,
     /// The address from which the machine last sent to the internet.
     last_source: Option<std::net::IpAddr>,
-    /// Whether the members cannot dial its direct addresses, because those are private.
+    /// Whether the members cannot dial its direct addresses, because those are private or may be blocked.
     is_behind_nat: bool,
     last_announced: Option<Vec<Vec<u8>>>,
 }

@@ -10,7 +10,7 @@ use libp2p_swarm::FromSwarm;
 use neblo_protocol::interface::Command;
 
 use crate::swarm::address::is_circuit;
-use crate::swarm::address_policy::is_private;
+use crate::swarm::address_policy::is_likely_open;
 use crate::swarm::behaviour::Behaviour;
 use crate::swarm::behaviour::peer::PeerState;
 
@@ -134,10 +134,11 @@ impl Behaviour {
         }
         let has_public_peer = self.guest.mode.has_public_peer;
         let (circuits, direct): (Vec<_>, Vec<_>) = self.addresses.list_stated().into_iter().partition(is_circuit);
-        // A client still states its public addresses, so that a member who dials one confirms it.
-        self.addresses.set_behind_nat(has_public_peer && direct.iter().all(is_private));
+        let is_dialable = self.addresses.facts().is_dialable(has_public_peer);
+        // Members would build paths through a blocked address. One of IPv4 is stated all the same, so that their dials can confirm it.
+        self.addresses.set_behind_nat(!is_dialable && !direct.iter().any(is_likely_open));
         let is_relayed_freely = circuits.iter().any(|circuit| self.guest.circuits.is_unlimited(circuit));
-        if !direct.is_empty() && self.addresses.facts().is_dialable(has_public_peer) || is_relayed_freely {
+        if !direct.is_empty() && is_dialable || is_relayed_freely {
             return Some(Mode::Server);
         }
         let awaits_address = !self.guest.mode.listeners.is_empty() && !self.addresses.is_listening();
