@@ -55,7 +55,7 @@ impl Sources for CopySources {
             && let Some(hit) = hits.next()
         {
             opened = handle
-                .connect_early(&hit, true, early)
+                .connect_early(&hit, false, early)
                 .await
                 .inspect_err(|error| tracing::debug!(target: "neblo", %error, "a keeper cannot reach a source"))
                 .ok();
