@@ -143,6 +143,7 @@ fn a_member_that_reaches_no_witness_uses_no_new_key() {
     sim.freeze(one, true);
     sim.freeze(other, true);
     give(&mut sim, member, &marked);
-    assert!(!sim.run_until(Duration::from_secs(60), |sim| uses_mark(sim, member)));
+    // Without relays, the member has no path that could show the key.
+    assert!(!sim.run_until(Duration::from_secs(60), |sim| sim.node(member).trusts_leader_key(marked.subgroup, MARK)));
     assert_eq!(list(&sim, member).members[0].sealing, MARK, "it has not taken the list");
 }

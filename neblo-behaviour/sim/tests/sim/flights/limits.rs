@@ -1,6 +1,7 @@
-//! What a hop cannot open, what it refuses to carry, and how many must show its key.
+//! What a hop cannot open, what it refuses to carry, how many must show its key, and what a message waits for.
 
 use neblo_protocol::flight::Cargo;
+use neblo_protocol::interface::Consent;
 
 use super::*;
 
@@ -83,4 +84,36 @@ fn one_accomplice_is_no_proof_of_a_neighbours_key() {
     };
     assert!(!is_used_after_showing(&[sender, accomplice]));
     assert!(is_used_after_showing(&[3]));
+}
+
+/// Each further first relay would be one more member who sees the sender.
+#[test]
+fn requests_that_begin_together_share_their_relays() {
+    let mut sim = start_settled_ring(23, 8);
+    let hops = watch_hops(&mut sim);
+    for number in 0..8 {
+        start_request(&mut sim, 0, 1, name_address(number), false);
+    }
+    sim.run(Duration::from_secs(1));
+    let senders: BTreeSet<_> = hops.borrow().iter().filter(|hop| hop.flight.is_some()).map(|hop| hop.from).collect();
+    assert!((1..=3).contains(&senders.len()), "{senders:?}");
+}
+
+/// Until then, nobody seems to be online whom the consent does not name.
+#[test]
+fn a_consent_lets_no_request_go_before_its_node_has_a_member_list() {
+    let mut sim = start_network_with(24, 2, Config::default());
+    sim.run(SETTLING);
+    let newcomer = 2;
+    sim.filter_frames(move |sent| !matches!(sent.frame, Frame::Subgroup(_)) || sent.to != newcomer);
+    assert_eq!(sim.join(Config::default(), &[0]), newcomer);
+    sim.command(newcomer, |_| Command::SetConsent { consent: Consent::default() });
+    assert!(sim.run_until(WAIT, |sim| sim.node(newcomer).address().is_some()));
+    let (hops, to) = (watch_hops(&mut sim), sim.node(0).address().unwrap());
+    for allow_weak in [false, true] {
+        start_request(&mut sim, newcomer, 1, to, allow_weak);
+        sim.run(Duration::from_secs(1));
+        assert!(sim.node(newcomer).subgroups().home().is_none());
+        assert_eq!(!hops.borrow().is_empty(), allow_weak);
+    }
 }

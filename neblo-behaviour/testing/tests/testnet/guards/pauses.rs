@@ -1,4 +1,4 @@
-//! The options of the listeners that the framework starts for a program, and the end of a post's consent.
+//! What listeners show in the catalogue and below four people, and when the consent of a post ends.
 
 use futures::StreamExt;
 use libp2p::core::transport::ListenerId;
@@ -37,6 +37,19 @@ fn a_transport_lists_no_name_and_keeps_its_chosen_pause_despite_a_consent() {
         net.advance(30 * SECOND).await;
         eve.dial(&plain).await.unwrap();
         eve.dial(&chosen).await.unwrap_err();
+    });
+}
+
+/// A row that went with its program would show who has just ended that.
+#[test]
+fn a_circle_goes_on_listing_a_listener_that_was_dropped() {
+    run(async |net| {
+        let members = net.start_circle(4).await;
+        let listener = members[1].handle().listen("diary").await.unwrap();
+        let mut changes = members[2].handle().watch_listeners("diary").unwrap();
+        assert_eq!(changes.next().await, Some(ListenerEvent::Added(listener.address().clone())));
+        drop(listener);
+        assert_eq!(net.clock().timeout(MINUTE, changes.next()).await.ok(), None);
     });
 }
 
