@@ -32,6 +32,7 @@ pub(super) use self::{
     read::{CopyReader, Fault},
 };
 use super::{
+    SMALL_SPACE,
     copy_table::CopyTable,
     duty::Duty,
     ledger::{Holding, Ledger, read_standing},
@@ -373,8 +374,9 @@ impl Copies {
         // If this fails halfway, nothing is left.
         self.place().untidy.insert(key);
         self.save_label(&folder)?;
-        // Until it is whole, a first version is only progress, unless something makes way for it.
-        let is_progress = evicted.is_empty() && self.ledger().list_versions(key).next().is_none();
+        // A small file is whole in a moment. Until then, its first version is only progress, unless something makes way for it.
+        let is_small_file = !copy.is_folder() && copy.space <= SMALL_SPACE;
+        let is_progress = is_small_file && evicted.is_empty() && self.ledger().list_versions(key).next().is_none();
         let durability = if is_progress { Durability::Lazy } else { Durability::Durable };
         self.save_beginning(&folder, &copy, beginning, durability)?;
         let is_previews = copy.is_previews();

@@ -223,7 +223,8 @@ impl CopyJob {
             let files = self.files.clone();
             self.read(move |_, id| Ok(files.sync_record(id)?)).await?;
         }
-        self.change(move |copies, _, _| copies.finish(findings)).await
+        self.change(move |copies, _, _| copies.finish(findings)).await?;
+        self.read(Copies::sync_finish).await
     }
 
     /// Gets the list of a folder, or a piece of a file. So a publication takes room only after its source has answered.

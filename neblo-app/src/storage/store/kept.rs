@@ -66,6 +66,12 @@ impl Store {
         if durability == Durability::Lazy { self.write_lazily(|tx| insert(tx)) } else { self.write(|tx| insert(tx)) }
     }
 
+    /// Lets a copy outlast a power cut that was saved lazily. It writes the present row again, so it cannot undo a later change.
+    pub(crate) fn sync_kept_copy(&self, id: LeaseId) -> Result<(), StoreError> {
+        let sql = "INSERT OR REPLACE INTO kept_records SELECT lease, record FROM kept_records WHERE lease = ?";
+        self.execute(sql, [id.to_bytes()]).map(drop)
+    }
+
     pub(crate) fn remove_kept_copies(&self, ids: &[LeaseId]) -> Result<(), StoreError> {
         let sql = "DELETE FROM kept_records WHERE lease = ?";
         self.write(|tx| ids.iter().try_for_each(|id| tx.execute(sql, [id.to_bytes()]).map(drop)))?;

@@ -139,8 +139,13 @@ impl Copies {
         }
         let whole = to_whole(&copy);
         folder.find(&id.key).save_record(&whole, Durability::Durable)?;
-        // If a power cut undoes this in the database, the next start finds the copy by its record.
+        // Until `sync_finish`, a start after a power cut would find the copy by its record.
         self.commit(&folder, whole, Durability::Lazy)
+    }
+
+    /// Lets the database have a finished copy for good. Call it outside the changes, so that many copies share one sync.
+    pub(in crate::node::keeper) fn sync_finish(&self, id: LeaseId) -> Result<(), CopyError> {
+        Ok(self.store.sync_kept_copy(id)?)
     }
 }
 

@@ -346,7 +346,8 @@ impl Lab {
         }
         let findings = copies.prepare_finish(id)?;
         copies.stage_finish(&findings)?;
-        copies.finish(findings)
+        copies.finish(findings)?;
+        copies.sync_finish(id)
     }
 
     /// Asks for the beginning of a file as a requester does. Returns whether it comes. Its bytes must be right.
