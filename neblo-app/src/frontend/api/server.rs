@@ -44,8 +44,9 @@ pub async fn serve(
     service: Service,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
+    let routes = build_router(service.clone()).into_make_service();
     tokio::select! {
-        ended = axum::serve(listener, build_router(service.clone())).with_graceful_shutdown(stop) => ended,
+        ended = axum::serve(listener, routes).with_graceful_shutdown(stop) => ended,
         never = serve_tokens(service) => match never {},
     }
 }
@@ -66,10 +67,12 @@ pub(crate) async fn keep_serving(
 
 /// If somebody deletes the socket, it opens another. Programs that clean up do that.
 async fn serve_socket(data: Arc<DataDir>, mut listener: Listener, router: Router, stop: CancellationToken) {
+    // With a bare router, axum builds all routes again for each connection. That takes longer than most calls.
+    let routes = router.into_make_service();
     let mut servers = JoinSet::new();
     loop {
         let replaced = stop.child_token();
-        let serving = axum::serve(listener, router.clone()).with_graceful_shutdown(replaced.clone().cancelled_owned());
+        let serving = axum::serve(listener, routes.clone()).with_graceful_shutdown(replaced.clone().cancelled_owned());
         servers.spawn(serving.into_future());
         listener = tokio::select! {
             () = stop.cancelled() => break,

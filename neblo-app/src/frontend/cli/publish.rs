@@ -370,7 +370,7 @@ async fn open(path: &Path) -> Result<Source, Problem> {
         }
         return Ok(Source::Stream(Box::new(tokio::io::stdin())));
     }
-    let found = tokio::fs::metadata(path).await.map_err(|error| explain_unreadable(path, &error))?;
+    let found = path.metadata().map_err(|error| explain_unreadable(path, &error))?;
     if is_pipe(&found) {
         let input = tokio::fs::File::open(path).await.map_err(|error| explain_unreadable(path, &error))?;
         return Ok(Source::Stream(Box::new(input)));
