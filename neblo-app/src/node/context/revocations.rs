@@ -207,11 +207,19 @@ impl Context {
                 Ok(()) = watcher.changed(), if !is_idle => {}
                 () = clock.sleep_until(listed_until.map_or(clean_at, |time| time.min(clean_at))) => {}
             }
-            let has_own = !self.revocations.lock().queued.is_empty();
-            // The random delay protects anonymity.
-            let pause = if has_own { GATHER_FOR } else { self.rng().random_range(Duration::ZERO..MOST_PAUSE) };
-            clock.sleep(pause).await;
+            // The random delay protects anonymity. The user waits for this node's own revocations, so those end it.
+            let pause_ends = clock.now() + self.rng().random_range(Duration::ZERO..MOST_PAUSE);
+            while !self.has_queued_revocations() && clock.now() < pause_ends {
+                let _is_over = clock.timeout_at(pause_ends, changes.changed()).await;
+            }
+            if self.has_queued_revocations() {
+                clock.sleep(GATHER_FOR).await;
+            }
         }
+    }
+
+    fn has_queued_revocations(&self) -> bool {
+        !self.revocations.lock().queued.is_empty()
     }
 
     /// Waits while this node's present revocations reach a leader, because its user may close the computer next. Returns the versions
