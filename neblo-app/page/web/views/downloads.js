@@ -17,7 +17,7 @@ const NOTICE_FOR = 6000;
 /** Wishes in one request. The node limits its length. */
 const AT_ONCE = 200;
 /** Milliseconds between the first polls after a new download. A small one ends long before the usual poll. */
-const EARLY_POLLS = [50, 100, 200, 300];
+const EARLY_POLLS = [50, 100, 200, 300, 300, 300, 300, 400];
 /** Kinds that the page offers to open. For all others it shows the folder. */
 const OPENED = ['photo', 'video', 'music', 'document'];
 

@@ -10,8 +10,8 @@ import { act, findProblem, isRunning, nameNetwork, redraw, state, waitUntilReady
 import { texts } from '../texts.js';
 import { STEP, button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
 
-/** Most files, and most bytes, in one request. A longer file has a request of its own. */
-const [BATCH_FILES, BATCH_BYTES] = [250, 4 << 20];
+/** Most files, and most bytes, in one request. A longer file, such as a photo, has a request of its own, and is not read into memory. */
+const [BATCH_FILES, BATCH_BYTES] = [250, 1 << 20];
 /** Requests at once. The polls need the browser's other connections. */
 const AT_ONCE = 3;
 
