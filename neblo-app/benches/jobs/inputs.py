@@ -6,6 +6,8 @@ from pathlib import Path
 from random import Random
 
 MB = 1_000_000
+# Random bytes may begin like a photo, and the node would hold such a file back as damaged.
+HEAD = b"benchmark input\n"
 CAMERA = "Test Phone"
 TAGS = ["-GPSLatitude=48.8583", "-GPSLongitude=2.2945", f"-Model={CAMERA}", "-SerialNumber=4711", "-Orientation#=6"]
 
@@ -28,7 +30,7 @@ class Inputs:
         folder = self.make_folder()
         paths = [folder / f"{self.draw_word()}.bin" for _ in range(count)]
         for path in paths:
-            path.write_bytes(self.random.randbytes(length))
+            path.write_bytes(HEAD + self.random.randbytes(length - len(HEAD)))
         return paths
 
     def write_folder(self, count: int, length: int = 1000) -> Path:

@@ -18,7 +18,7 @@ from trial import Job, Scene, Trial, read_memory, read_processor_seconds
 Run = Callable[[Trial], None]
 
 JOBS: list[Job] = []
-SAMPLES = 5
+SAMPLES = 3
 SHARING = ("command", "API", "Files", "page")
 PROGRAMS = ("API", *CLIENTS, "framework")
 STREAMING = ("command", "proxy", *PROGRAMS)
@@ -145,7 +145,11 @@ def unpublish_one(trial: Trial) -> None:
     for link in [find_hit(trial, path)["link"] for path in paths]:
         with trial.measure():
             trial.caller.run("unpublish", text=link)
-    wait_until(lambda: not any(trial.circle.far.api.find(path.stem) for path in paths))
+    if trial.caller.interface in EMBEDDED:
+        # It has no list of its own. The catalogue takes seconds to drop a row.
+        wait_until(lambda: not any(trial.circle.far.api.find(path.stem) for path in paths))
+    else:
+        assert set(trial.circle.near.api.list_own()) == {path.name for path in trial.circle.published}
 
 
 @job("show the status", 200, "others", Scene.MANY, "command", "API")
@@ -169,7 +173,7 @@ def restart(trial: Trial) -> None:
     assert len(near.api.list_own()) == len(published)
 
 
-@job("a keeper takes separate files", 100, "files", Scene.KEEPER, "command")
+@job("a keeper takes separate files", 50, "files", Scene.KEEPER, "command")
 def keep(trial: Trial) -> None:
     near = trial.circle.near
     keeper = trial.circle.keeper
@@ -191,7 +195,7 @@ def publish_folder(trial: Trial) -> None:
     trial.caller.run("unpublish", text=time_publishing(trial, [trial.inputs.write_folder(trial.size)]))
 
 
-@job("get a folder", 200, "files", Scene.FILES, *SHARING)
+@job("get a folder", 100, "files", Scene.FILES, *SHARING)
 def get_folder(trial: Trial) -> None:
     time_getting(trial, [trial.inputs.write_folder(trial.size)])
 
@@ -212,7 +216,7 @@ def get_large(trial: Trial) -> None:
     time_getting(trial, [trial.inputs.write_file(trial.size * MB)])
 
 
-@job("clean and publish", 10, "photos", Scene.FILES, *SHARING)
+@job("clean and publish", 5, "photos", Scene.FILES, *SHARING)
 def clean(trial: Trial) -> None:
     folder = trial.inputs.write_photos(trial.size)
     with trial.measure():
@@ -226,7 +230,7 @@ def clean(trial: Trial) -> None:
     trial.caller.run("unpublish", text=link)
 
 
-@job("clean and publish", 10, "photos", Scene.FILES, "exiftool")
+@job("clean and publish", 5, "photos", Scene.FILES, "exiftool")
 def clean_with_exiftool(trial: Trial) -> None:
     folder = trial.inputs.write_photos(trial.size)
     with trial.measure():
@@ -260,7 +264,7 @@ def make_thumbnails_with_vips(trial: Trial) -> None:
     assert len(list_files(folder)) == 2 * trial.size
 
 
-@job("post", 5, "notes", Scene.PROGRAMS, *PROGRAMS)
+@job("post", 2, "notes", Scene.PROGRAMS, *PROGRAMS)
 def post(trial: Trial) -> None:
     topic = trial.inputs.draw_word()
     notes = [trial.inputs.draw_word() for _ in range(trial.size)]
@@ -271,7 +275,7 @@ def post(trial: Trial) -> None:
     trial.circle.topics[trial.size] = topic
 
 
-@job("list posts", 5, "notes", Scene.PROGRAMS, *PROGRAMS)
+@job("list posts", 2, "notes", Scene.PROGRAMS, *PROGRAMS)
 def list_posts(trial: Trial) -> None:
     if trial.size not in trial.circle.topics:
         post(Trial(trial.circle, trial.caller, trial.inputs, trial.size))
@@ -302,7 +306,7 @@ def call_once(trial: Trial) -> None:
     hang_up(trial, REQUEST)
 
 
-@job("dial, ask and close", 4, "times", Scene.PROGRAMS, *STREAMING)
+@job("dial, ask and close", 2, "times", Scene.PROGRAMS, *STREAMING)
 def dial_many(trial: Trial) -> None:
     call_once(trial)
     with trial.measure():
@@ -310,7 +314,7 @@ def dial_many(trial: Trial) -> None:
             call_once(trial)
 
 
-@job("accept", 4, "callers", Scene.PROGRAMS, *PROGRAMS)
+@job("accept", 2, "callers", Scene.PROGRAMS, *PROGRAMS)
 def accept(trial: Trial) -> None:
     far = trial.circle.far.api
     name = trial.inputs.draw_word()
@@ -324,7 +328,7 @@ def accept(trial: Trial) -> None:
             far.close()
 
 
-@job("ask on one stream", 50, "requests", Scene.PROGRAMS, *STREAMING)
+@job("ask on one stream", 30, "requests", Scene.PROGRAMS, *STREAMING)
 def ask_on_one_stream(trial: Trial) -> None:
     dial(trial, service.echo)
     trial.caller.run("open_stream")
@@ -334,7 +338,7 @@ def ask_on_one_stream(trial: Trial) -> None:
     hang_up(trial, REQUEST * (1 + trial.size))
 
 
-@job("ask on new streams", 20, "requests", Scene.PROGRAMS, *STREAMING)
+@job("ask on new streams", 10, "requests", Scene.PROGRAMS, *STREAMING)
 def ask_on_new_streams(trial: Trial) -> None:
     dial(trial, service.echo)
     trial.caller.run("open_stream")

@@ -2,7 +2,7 @@
 
 Five nodes with default settings form a circle on loopback, each in a process of its own. Their files are in TMPDIR.
 One calls, one answers, and none of the two leads. The inputs follow from the seed, and each job checks its result.
-Preparations and checks are not timed. A job on one item is timed five times, and the median counts.
+Preparations and checks are not timed. A job on one item is timed three times, and the median counts.
 
 The interfaces:
   command     the program. Its streams go through a port of `neblo connect`
