@@ -120,7 +120,8 @@ fn a_file_that_the_node_may_not_use_is_named_with_the_remedy() {
     let is_root = rustix::process::getuid().is_root();
     // The user `nobody` may have no access to the build folder.
     let built = env!("CARGO_BIN_EXE_neblo");
-    fs::hard_link(built, &program).or_else(|_| fs::copy(built, &program).map(drop)).unwrap();
+    // Another test's child could inherit a copy that is open here, and the system would then refuse to run it.
+    assert!(Command::new("cp").arg(built).arg(&program).status().unwrap().success());
     if is_root {
         chown(dir.path(), Some(NOBODY), Some(NOBODY)).unwrap();
     }
