@@ -50,7 +50,8 @@ impl<P: Peer> Node<P> {
         }
         if on {
             self.handlers.ports.insert((port, kind));
-            self.fingers.add_fine_levels(&self.ring);
+            self.fingers.add_fine_levels();
+            self.fingers.follow_growth(&self.ring);
             self.wake_flights(step);
         } else {
             self.handlers.ports.remove(&(port, kind));

@@ -106,6 +106,7 @@ impl<P: Peer> Node<P> {
             self.find_ring_while_isolated(step, self.upkeep.is_isolated_for_long());
         }
         self.fingers.end_back_offs(step.now, None);
+        self.fingers.follow_growth(&self.ring);
         self.find_other_rings(step, waited);
         self.ask_candidates(step);
         self.upkeep.ring_due = self.upkeep.ring_due.saturating_sub(waited);

@@ -61,6 +61,8 @@ pub struct Fingers<P> {
     delta: f64,
     /// Whether to keep fingers of fine levels in a vast ring.
     has_fine_levels: bool,
+    /// What the successor list covered when this member last began to fill them.
+    fine_covered: u128,
     next_level: Level,
     /// Passes over all levels that are still due.
     due: u8,
@@ -85,6 +87,7 @@ impl<P: Peer> Fingers<P> {
             fingers: Vec::new(),
             delta,
             has_fine_levels: false,
+            fine_covered: u128::MAX,
             next_level: Level::TOP,
             due: FIRST_PASSES,
             lost: Vec::new(),
@@ -97,8 +100,17 @@ impl<P: Peer> Fingers<P> {
     }
 
     /// Keeps fingers of fine levels from now on. They shorten routes, but each costs a connection.
-    pub fn add_fine_levels(&mut self, ring: &Ring<P>) {
-        if !std::mem::replace(&mut self.has_fine_levels, true) && ring.measure_successors().is_some_and(is_vast) {
+    pub fn add_fine_levels(&mut self) {
+        self.has_fine_levels = true;
+    }
+
+    /// Begins a pass if the ring has become vast, or has grown by a third since. Regular requests would fill the new fine levels only
+    /// within hours.
+    pub fn follow_growth(&mut self, ring: &Ring<P>) {
+        let Some(covered) = ring.measure_successors() else { return };
+        if self.has_fine_levels && is_vast(covered) && covered < self.fine_covered / 4 * 3 {
+            self.fine_covered = covered;
+            self.next_level = Level::TOP;
             self.due = self.due.max(1);
         }
     }

@@ -1,6 +1,6 @@
 //! Compares mean hops over ideal rings with the expected values (design D6).
 
-use neblo_protocol::ring::{Fingers, Ring};
+use neblo_protocol::ring::Fingers;
 use neblo_sim::IdealRing;
 
 /// Measures the mean over some networks, prints it and compares it.
@@ -26,7 +26,7 @@ fn mean_hops_of_small_networks_are_as_expected() {
 #[test]
 fn the_nearest_of_three_copies_is_mostly_two_hops_away() {
     let mut fingers = Fingers::new(0.5);
-    fingers.add_fine_levels(&Ring::default());
+    fingers.add_fine_levels();
     for n in [64, 128, 256] {
         let mut near = 0;
         for seed in 0..2 {
@@ -47,7 +47,7 @@ fn the_nearest_of_three_copies_is_mostly_two_hops_away() {
 #[test]
 fn fine_levels_shorten_routes() {
     let mut fingers = Fingers::new(0.5);
-    fingers.add_fine_levels(&Ring::default());
+    fingers.add_fine_levels();
     for (n, expected) in [(256, 3.2), (512, 3.85)] {
         let mean = IdealRing::with_fingers(0, n, &fingers).mean_hops(20_000).unwrap();
         println!("n = {n}: {mean:.2} hops, {expected} expected");

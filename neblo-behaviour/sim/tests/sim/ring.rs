@@ -217,12 +217,15 @@ fn minutes_after_many_joins_routes_have_their_expected_length() {
 fn programs_among_256_members_mostly_reach_a_copy_in_two_hops() {
     const PORT: u16 = 2_000;
 
-    let mut sim = start_network_with(125, 256, Config::default().with_subgroups(false));
-    assert!(sim.run_until(Duration::from_secs(120), is_ideal));
-    for peer in sim.living() {
+    // Half of the programs start before the ring is vast.
+    let mut sim = Simulation::new(125, Conditions::default());
+    for nth in 0..256 {
+        let peer = sim.join(Config::default().with_subgroups(false), &[0][..nth.min(1)]);
         sim.command(peer, |_| Command::SetHandler { port: PORT, kind: HandlerKind::RequestReceiver, on: true });
+        assert!(sim.run_until(Duration::from_secs(20), |sim| sim.node(peer).ring().is_member()));
+        sim.run(Duration::from_millis(500));
     }
-    sim.run(Duration::from_secs(600));
+    sim.run(Duration::from_secs(100));
     let mut members: Vec<_> = sim.living().into_iter().filter_map(|peer| sim.node(peer).address()).collect();
     members.sort();
     let mut near = 0;
