@@ -107,7 +107,7 @@ impl Kind {
         let is_text = text::is_text(start);
         match start {
             // It begins with the name of its first file, which may look like any signature.
-            _ if document::tar::is_header(start) => Self::Tar,
+            _ if document::tar::read_header(start).is_some() => Self::Tar,
             [b'%', b'P', b'D', b'F', b'-', ..] => Self::Pdf,
             // PostScript and FITS begin as text.
             _ if is_any(&[(0, b"%!PS"), (0, b"SIMPLE  =")]) => Self::Unread(UNKNOWN),

@@ -1,16 +1,18 @@
 //! Finds secrets in tar archives, which people use for backups.
+//!
+//! The loop over the headers is ours, because `tar::Archive` reads long names without a limit.
 
-use std::{
-    ops::{ControlFlow, Range},
-    path::{Path, PathBuf},
-};
+use std::{ops::ControlFlow, path::PathBuf};
 
 use bao_tree::io::sync::ReadAt;
+use tar::Header;
 
 use super::{ContentError, secret};
 
 /// Length of a header. The headers and files of an archive begin at its multiples.
 const TAR_BLOCK: u64 = 512;
+/// Where a header names its format.
+const MAGIC_AT: usize = 257;
 /// Number of bytes to search at the start of each file.
 const SEARCH_LEN: usize = 4096;
 /// Most files to search, so that a damaged archive does not take forever.
@@ -55,30 +57,18 @@ struct Member<'a> {
 fn read_member<'a>(archive: &impl ReadAt, at: u64, buffer: &'a mut [u8]) -> Option<Member<'a>> {
     let read = archive.read_at(at, buffer).ok()?;
     let (header, content) = buffer.get(..read)?.split_at_checked(usize::try_from(TAR_BLOCK).ok()?)?;
-    let (path, len) = read_header(header)?;
-    let beginning = usize::try_from(len).ok().and_then(|len| content.get(..len)).unwrap_or(content);
-    Some(Member { path, is_folder: header.get(156) == Some(&b'5'), len, beginning })
-}
-
-/// Reads the path and length of a file. `None` if this is not a header.
-fn read_header(header: &[u8]) -> Option<(PathBuf, u64)> {
-    let text = |range: Range<usize>| {
-        let field: &[u8] = header.get(range)?;
-        Some(String::from_utf8_lossy(field.split(|byte| *byte == 0).next()?))
-    };
-    let kind = header.get(257..263)?;
-    if !kind.starts_with(b"ustar") {
+    if !header.get(MAGIC_AT..)?.starts_with(b"ustar") {
         return None;
     }
-    let name = text(0..100)?;
-    // GNU's format has other fields in place of the first folders.
-    let folders = if kind == b"ustar\0" { text(345..500)? } else { "".into() };
-    let len = match header.get(124..136)? {
-        // Lengths from 8 GiB on are binary.
-        [0x80..=0xff, .., a, b, c, d, e, f, g, h] => u64::from_be_bytes([*a, *b, *c, *d, *e, *f, *g, *h]),
-        _ => u64::from_str_radix(text(124..136)?.trim(), 8).ok()?,
-    };
-    Some((Path::new(&*folders).join(&*name), len))
+    let header = Header::from_byte_slice(header);
+    let len = header.entry_size().ok()?;
+    let beginning = usize::try_from(len).ok().and_then(|len| content.get(..len)).unwrap_or(content);
+    // GNU's format puts a long path into an entry of its own, before that of the file.
+    let path = if header.entry_type().is_gnu_longname() { beginning.into() } else { header.path_bytes() };
+    let path = String::from_utf8_lossy(&path);
+    let path = path.trim_end_matches('\0');
+    let is_folder = header.entry_type().is_dir() || path.ends_with('/');
+    Some(Member { path: path.into(), is_folder, len, beginning })
 }
 
 #[cfg(test)]
@@ -88,18 +78,13 @@ mod tests {
 
     /// A tar archive of these files.
     fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
-        let mut archive = Vec::new();
+        let mut archive = tar::Builder::new(Vec::new());
         for (name, content) in files {
-            let mut header = [0; 512];
-            header[..name.len()].copy_from_slice(name.as_bytes());
-            header[124..136].copy_from_slice(format!("{:011o}\0", content.len()).as_bytes());
-            header[257..263].copy_from_slice(b"ustar\0");
-            archive.extend_from_slice(&header);
-            archive.extend_from_slice(content);
-            archive.resize(archive.len().next_multiple_of(512), 0);
+            let mut header = Header::new_gnu();
+            header.set_size(content.len() as u64);
+            archive.append_data(&mut header, name, *content).unwrap();
         }
-        archive.resize(archive.len() + 1024, 0);
-        archive
+        archive.into_inner().unwrap()
     }
 
     fn holds_secret(archive: &impl ReadAt) -> bool {
@@ -123,6 +108,13 @@ mod tests {
         folder[156] = b'5';
         assert!(!holds_secret(&folder));
         assert!(!holds_secret(&bytes));
+    }
+
+    #[test]
+    fn a_key_is_found_at_the_end_of_a_long_path() {
+        let folders = "a long name/".repeat(20);
+        assert!(holds_secret(&pack(&[(&format!("{folders}.netrc"), b"x")])));
+        assert!(!holds_secret(&pack(&[(&format!("{folders}letter"), b"x")])));
     }
 
     #[test]
