@@ -34,7 +34,12 @@ pub(super) fn list_mounts() -> Vec<PathBuf> {
 }
 
 fn read_mounts() -> Vec<Mount> {
-    fs::read_to_string("/proc/self/mountinfo").unwrap_or_default().lines().filter_map(parse_mount).collect()
+    parse_mounts(&fs::read("/proc/self/mountinfo").unwrap_or_default())
+}
+
+/// A name that is not UTF-8 spoils only its own line. `procfs` would refuse the whole list, and leaves spaces encoded.
+fn parse_mounts(list: &[u8]) -> Vec<Mount> {
+    String::from_utf8_lossy(list).lines().filter_map(parse_mount).collect()
 }
 
 fn parse_mount(line: &str) -> Option<Mount> {
@@ -103,6 +108,13 @@ mod tests {
         let line = r"91 29 8:17 / /media/ada/MY\040STICK rw,nosuid shared:7 - vfat /dev/sdb1 rw,fmask=0022";
         let mount = Mount { path: "/media/ada/MY STICK".into(), kind: "vfat".into(), source: "/dev/sdb1".into() };
         assert_eq!(parse_mount(line), Some(mount));
+    }
+
+    #[test]
+    fn a_name_in_an_old_encoding_hides_no_other_disk() {
+        let mounts =
+            parse_mounts(b"1 0 8:1 / /B\xfccher rw - ext4 /dev/sda1 rw\n2 0 8:17 / /stick rw - vfat /dev/sdb1 rw\n");
+        assert_eq!(mounts.last().unwrap().path, Path::new("/stick"));
     }
 
     #[cfg(target_os = "linux")]
