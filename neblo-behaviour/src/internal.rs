@@ -137,6 +137,7 @@ pub trait HandleExt {
     async fn add_removal(&self, removal: Removal) -> Result<(), Failure>;
     async fn add_closing(&self, closing: Closing) -> Result<(), Failure>;
     async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure>;
+    fn set_server_reader(&self, read_server: fn(&Hit) -> Option<PeerId>);
     async fn watch(&self) -> Result<Watcher, Failure>;
     async fn describe_circle(&self) -> Result<Option<CircleStatus>, Failure>;
     async fn request_receiver(&self, port: u16) -> Result<Requests, Failure>;
@@ -204,6 +205,10 @@ impl HandleExt for Handle {
 
     async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
         self.avoid_first_relays(peers).await
+    }
+
+    fn set_server_reader(&self, read_server: fn(&Hit) -> Option<PeerId>) {
+        self.set_server_reader(read_server);
     }
 
     async fn watch(&self) -> Result<Watcher, Failure> {

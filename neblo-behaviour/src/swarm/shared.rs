@@ -3,14 +3,15 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
+use libp2p_identity::PeerId;
 use neblo_protocol::address::{AddrRange, OverlayAddr};
 use neblo_protocol::context::Time;
-use neblo_protocol::interface::{Failure, Ownership, Passage, PublicationId, Refusal, ShelfRow, Token};
+use neblo_protocol::interface::{Failure, Hit, Ownership, Passage, PublicationId, Refusal, ShelfRow, Token};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use tokio::sync::Notify;
@@ -29,6 +30,9 @@ use crate::swarm::rate_limit::RateLimiter;
 use crate::swarm::stream::OpenStream;
 use crate::swarm::tasks::Task;
 use crate::swarm::{Clock, SwarmConfig};
+
+/// Reads which member serves a hit in the open.
+pub(crate) type ServerReader = fn(&Hit) -> Option<PeerId>;
 
 /// Notes for the behaviour from code that cannot wait, such as `drop`. A list holds at most one for each live stream, command, request or
 /// receiver.
@@ -102,6 +106,7 @@ pub(crate) struct Shared {
     /// Wakes the listeners when the crowd changes. They may be thousands, so no other change of the node does.
     pub(crate) crowd_changes: Arc<Notify>,
     pub(super) outdated_peers: Mutex<OutdatedPeers>,
+    pub(super) server_reader: OnceLock<ServerReader>,
     /// Takes the calls to this node's exit.
     pub(super) exit_service: Mutex<Option<futures::channel::mpsc::Sender<super::handle::ExitEvent>>>,
     /// Wakes the behaviour.
@@ -142,6 +147,7 @@ impl Shared {
             rng: config.create_rng().into(),
             clock_ahead: AtomicI64::new(0),
             outdated_peers: Mutex::default(),
+            server_reader: OnceLock::new(),
             exit_service: Mutex::default(),
             migrates_data: AtomicBool::new(false),
             migrating: Mutex::default(),

@@ -11,8 +11,8 @@ use super::Context;
 use crate::{
     formats::metadata::{
         Metadata,
-        keeper::Declined,
-        lease::{LeaseId, LeaseKey, choose_last_day},
+        keeper::{CopyMark, Declined, KeeperMark},
+        lease::{Lease, LeaseId, LeaseKey, choose_last_day},
     },
     model::{KeeperAnswer, KeptCause, StillKept},
     storage::content::Root,
@@ -28,9 +28,25 @@ pub(in crate::node) struct Keepers {
     pub(in crate::node) present: BTreeSet<PeerId>,
 }
 
-/// Creates a finder for the rows of one keeper. It opens no stream if that keeper is this node's first relay.
-pub(in crate::node) fn create_keeper_finder(handle: &Handle, keeper: PeerId) -> Finder {
-    handle.find(Vec::new(), 0, |_| true).with_servers(move |_| Some(keeper))
+/// Creates a finder that tries these hits, and looks for no others.
+pub(in crate::node) fn create_finder_of(handle: &Handle, hits: Vec<Hit>) -> Finder {
+    handle.find(Vec::new(), 0, |_| true).with_hits(hits)
+}
+
+/// Reads which keeper has signed a hit. It asks no catalogue, because a hit from leaders may be in none.
+pub(super) fn read_keeper(hit: &Hit) -> Option<PeerId> {
+    match read_copy(hit) {
+        Some((_, keeper)) => Some(keeper),
+        None => KeeperMark::read(&hit.payload, &hit.key),
+    }
+}
+
+/// Reads the version and the keeper of a hit that is a copy.
+fn read_copy(hit: &Hit) -> Option<(LeaseId, PeerId)> {
+    let metadata = Metadata::decode(&hit.payload).ok()?;
+    let lease = Lease::read(&hit.payload, &metadata)?;
+    let holder = CopyMark::read(&hit.payload, &hit.key, lease.id)?;
+    Some((lease.id, holder.keeper))
 }
 
 impl Context {
@@ -83,7 +99,7 @@ impl Context {
         early: &[u8],
         allow_weak: bool,
     ) -> Result<AnonymousStream, Failure> {
-        let mut finder = create_keeper_finder(&self.choose_handle(allow_weak), keeper);
+        let mut finder = create_finder_of(&self.choose_handle(allow_weak), Vec::new());
         for _ in 0..MAX_CONNECT_TRIES {
             finder = finder.with_hits(vec![hit.clone()]);
             match finder.connect(early).await {
@@ -96,10 +112,10 @@ impl Context {
         Err(Failure::TimedOut)
     }
 
-    /// Returns the keeper behind a hit, if it is here.
-    pub(in crate::node) fn find_present_keeper(&self, hit: &Hit) -> Option<PeerId> {
-        let holder = self.catalogue.leases.read().find_row((hit.subgroup, hit.registration))?.holder?;
-        Some(holder.keeper).filter(|keeper| self.keepers.borrow().present.contains(keeper))
+    /// Returns whether the catalogue lists a hit as the copy of a keeper that is here.
+    pub(in crate::node) fn is_at_present_keeper(&self, hit: &Hit) -> bool {
+        let holder = self.catalogue.leases.read().find_row((hit.subgroup, hit.registration)).and_then(|row| row.holder);
+        holder.is_some_and(|holder| self.keepers.borrow().present.contains(&holder.keeper))
     }
 
     /// Finds a copy of some content that this node cannot revoke with its `own` keys. `lost` names a publication whose key is unreadable.
@@ -129,6 +145,6 @@ impl Context {
 
     /// Returns whether a hit is a copy that its publisher has taken back.
     pub(in crate::node) fn is_revoked_copy(&self, hit: &Hit) -> bool {
-        self.catalogue.leases.read().is_revoked_copy((hit.subgroup, hit.registration))
+        read_copy(hit).is_some_and(|(id, _)| self.catalogue.leases.read().find_revocation(id).is_some())
     }
 }

@@ -40,7 +40,7 @@ use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::keepers::{Keepers, create_keeper_finder};
+pub(super) use self::keepers::{Keepers, create_finder_of};
 use self::{
     catalogue::HomeCatalogue, comeback::Attendance, consent::Consents, revocation_posts::BatchRevocations,
     revocations::RevocationOffers,
@@ -83,6 +83,7 @@ pub(crate) struct Context {
 
 impl Context {
     pub(super) async fn new(net: Arc<Net>, data: Arc<DataDir>, config: Config) -> Result<Self, NodeProblem> {
+        net.host().handle().set_server_reader(keepers::read_keeper);
         let watcher = net.host().handle().watch().await.map_err(|failure| failure::explain("start", &failure))?;
         let disks = Disks::start(data.path(), data.clock())
             .map_err(|error| NodeProblem::failed(format!("cannot start threads: {error}")))?;

@@ -113,7 +113,7 @@ impl Downloads {
 
     /// Returns false if the leader says that nobody is behind a row. A circle lists the rows of absent publishers.
     async fn may_answer(&self, hit: &Hit, allow_weak: bool) -> bool {
-        if self.node.find_present_keeper(hit).is_some() {
+        if self.node.is_at_present_keeper(hit) {
             return true;
         }
         let allow_weak = self.node.has_command_consent(allow_weak);

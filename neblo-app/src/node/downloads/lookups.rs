@@ -77,7 +77,7 @@ impl Downloads {
         let has_root = memmem::Finder::new(&root).into_owned();
         // A root is no word of the user, and a download must not depend on each leader's shard.
         let finder = self.node.handle().clone().with_asking_leaders(true).find(query, LIMIT, fits);
-        finder.with_servers(move |hit| keepers.find_present_keeper(hit)).with_catalogue(move |row| {
+        finder.with_preference(move |hit| keepers.is_at_present_keeper(hit)).with_catalogue(move |row| {
             let is_listed = has_root.find(&row.payload).is_some() && Metadata::decode(&row.payload).is_ok();
             is_listed || is_unlisted_row(&row.payload, &root, &row.key)
         })

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use libp2p::PeerId;
-use neblo_behaviour::internal::{AnonymousStream, Finder, HandleExt, Hit};
+use neblo_behaviour::internal::{AnonymousStream, Finder, Hit};
 use neblo_behaviour::swarm::Handle;
 use parking_lot::{Mutex, MutexGuard};
 use rand::seq::SliceRandom;
 
 use self::choice::{Ending, Offers, Row, Sample, Source, SourceChoice, Step, rank_row};
 pub(super) use self::moving_stream::{MovingStream, has_moved};
-use super::context::{Context, create_keeper_finder};
+use super::context::{Context, create_finder_of};
 use crate::{
     formats::metadata::{keeper::Declined, lease::LeaseId},
     storage::content::Root,
@@ -227,8 +227,7 @@ impl Steering {
         let leases = &self.0.node.catalogue.leases;
         let rows = leases.read().keepers().filter(|(owner, _)| *owner == keeper).map(|(_, hit)| hit.clone()).collect();
         let asking = async {
-            let (mut stream, _) =
-                connect_to(create_keeper_finder(handle, keeper).with_hits(rows), FOR_A_GROWING_COPY).await?;
+            let (mut stream, _) = connect_to(create_finder_of(handle, rows), FOR_A_GROWING_COPY).await?;
             let lacking = ask_for_copy(&mut stream, handle.clock(), id)
                 .await
                 .inspect_err(
@@ -255,7 +254,7 @@ impl Steering {
         let leases = self.0.node.catalogue.leases.read();
         let rows = self.0.version.get().into_iter().flat_map(|id| leases.rows(*id));
         let hits = rows.filter(|row| row.holder.is_none()).map(|row| row.hit.clone()).collect();
-        handle.find(Vec::new(), 0, |_| true).with_hits(hits)
+        create_finder_of(handle, hits)
     }
 
     fn read_offers(&self) -> Offers {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, MaybeDone, maybe_done, pending, select};
 use futures::{FutureExt, StreamExt};
-use libp2p_identity::PeerId;
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn, key_query};
 
@@ -26,8 +25,7 @@ const MAX_MISSES: u32 = 4;
 
 /// A stream, and whether its publisher has accepted the early data.
 type Opened = Result<(AnonymousStream, bool), Failure>;
-/// Names the member that serves a hit in the open.
-type FindServer = Arc<dyn Fn(&Hit) -> Option<PeerId> + Send + Sync>;
+type HitFilter = Box<dyn Fn(&Hit) -> bool + Send>;
 
 impl Handle {
     /// Returns a [`Finder`] for the publishers of something. `fits` selects the right hits, because anybody can announce anything.
@@ -37,8 +35,8 @@ impl Handle {
     /// returns at most `limit` hits.
     pub(crate) fn find(&self, query: Vec<u8>, limit: u16, fits: impl Fn(&Hit) -> bool + Send + 'static) -> Finder {
         let (queries, fits, excluded) = (vec![Query::new(query)], Box::new(fits), BTreeSet::new());
-        let (find_server, round) = (Arc::new(|_: &Hit| None), Round::default());
-        let search = Search { handle: self.clone(), queries, limit, fits, find_server, excluded, round };
+        let (is_preferred, round) = (Box::new(|_: &Hit| false), Round::default());
+        let search = Search { handle: self.clone(), queries, limit, fits, is_preferred, excluded, round };
         Finder { search, race: Race::with_clock(self.clock().clone()), again: None, last: None, ahead: None, misses: 0 }
     }
 }
@@ -104,12 +102,10 @@ impl Finder {
         self
     }
 
-    /// Prefers hits that members serve [in the open](Handle::without_anonymity). `find_server` names such a member.
-    ///
-    /// A stream fails with [`ServerIsFirstRelay`](Failure::ServerIsFirstRelay) if that member would learn who asks.
+    /// Tries these hits of a subgroup before its others.
     #[must_use]
-    pub fn with_servers(mut self, find_server: impl Fn(&Hit) -> Option<PeerId> + Send + Sync + 'static) -> Self {
-        self.search.find_server = Arc::new(find_server);
+    pub fn with_preference(mut self, is_preferred: impl Fn(&Hit) -> bool + Send + 'static) -> Self {
+        self.search.is_preferred = Box::new(is_preferred);
         self
     }
 
@@ -151,9 +147,9 @@ impl Finder {
     /// Starts a stream to the first hit, so that [`collect`](Self::collect) costs no time if that hit comes first anyway. Otherwise, its
     /// publisher sees a stream that ends unused. Pass the same early data to [`connect`](Self::connect).
     pub fn connect_ahead(&mut self, early: &[u8]) {
-        let Search { handle, find_server, round, .. } = &self.search;
-        let start = |hit: &Hit| (hit.clone(), maybe_done(open(handle, find_server, hit.clone(), early)));
-        self.ahead = round.found.hits.iter().min_by_key(|hit| find_server(hit).is_none()).map(start);
+        let Search { handle, is_preferred, round, .. } = &self.search;
+        let start = |hit: &Hit| (hit.clone(), maybe_done(open(handle, hit.clone(), early)));
+        self.ahead = round.found.hits.iter().min_by_key(|hit| !is_preferred(hit)).map(start);
     }
 
     /// Waits a moment for the hits of slower leaders, so that the fastest one does not decide alone.
@@ -192,11 +188,11 @@ impl Finder {
     pub async fn connect(&mut self, early: &[u8]) -> Option<(Hit, Result<(AnonymousStream, bool), Failure>)> {
         let first = self.again.take().or_else(|| self.search.take_next())?;
         let mut ahead = self.ahead.take().filter(|(hit, _)| *hit == first);
-        let (handle, find_server) = (self.search.handle.clone(), self.search.find_server.clone());
+        let handle = self.search.handle.clone();
         let connect = |hit: Hit| match ahead.take() {
             Some((_, MaybeDone::Done(opened))) => std::future::ready(opened).boxed(),
             Some((_, MaybeDone::Future(opening))) => opening,
-            _ => open(&handle, &find_server, hit, early),
+            _ => open(&handle, hit, early),
         };
         let (hit, opened) = self.race.run(first, || self.search.take_next(), connect).await;
         if matches!(opened, Ok(_) | Err(Failure::NoPath | Failure::NoRoute)) {
@@ -219,9 +215,9 @@ impl Finder {
     }
 }
 
-fn open(handle: &Handle, find_server: &FindServer, hit: Hit, early: &[u8]) -> BoxFuture<'static, Opened> {
-    let (handle, server, early) = (handle.clone(), find_server(&hit), early.to_vec());
-    async move { handle.open_session(&hit, server, handle.allows_weak(), early).await }.boxed()
+fn open(handle: &Handle, hit: Hit, early: &[u8]) -> BoxFuture<'static, Opened> {
+    let (handle, early) = (handle.clone(), early.to_vec());
+    async move { handle.open_session(&hit, handle.allows_weak(), early).await }.boxed()
 }
 
 /// A query for leaders, with the rows of the catalogue that answer it.
@@ -253,8 +249,8 @@ struct Search {
     /// A later one is for the case that the earlier ones find nothing.
     queries: Vec<Query>,
     limit: u16,
-    fits: Box<dyn Fn(&Hit) -> bool + Send>,
-    find_server: FindServer,
+    fits: HitFilter,
+    is_preferred: HitFilter,
     excluded: BTreeSet<PublicationId>,
     round: Round,
 }
@@ -323,7 +319,7 @@ impl Search {
         self.round.tried.len() < MAX_TRIED && !self.round.found.hits.is_empty()
     }
 
-    /// Takes a hit of the subgroup with the fewest tries. Those of open servers come first.
+    /// Takes a hit of the subgroup with the fewest tries. Preferred ones come first.
     fn take_next(&mut self) -> Option<Hit> {
         if !self.has_next() {
             return None;
@@ -331,8 +327,7 @@ impl Search {
         let Round { found, tried, .. } = &mut self.round;
         found.hits = in_turn(&mut *self.handle.shared.rng.lock(), std::mem::take(&mut found.hits), |hit| hit.subgroup);
         let count_tries = |at: &usize| tried.iter().filter(|tried| **tried == found.hits[*at].subgroup).count();
-        let at =
-            (0..found.hits.len()).min_by_key(|at| (count_tries(at), (self.find_server)(&found.hits[*at]).is_none()))?;
+        let at = (0..found.hits.len()).min_by_key(|at| (count_tries(at), !(self.is_preferred)(&found.hits[*at])))?;
         let next = found.hits.swap_remove(at);
         tried.push(next.subgroup);
         Some(next)

@@ -59,15 +59,14 @@ impl Handle {
         allow_weak: bool,
         data: &[u8],
     ) -> Result<(AnonymousStream, bool), Failure> {
-        let opened = self.open_session(hit, None, allow_weak, data.to_vec());
+        let opened = self.open_session(hit, allow_weak, data.to_vec());
         self.clock().timeout(CONNECT_TIMEOUT, opened).await.unwrap_or(Err(Failure::TimedOut))
     }
 
-    /// Opens a stream, without a time limit. `server` is the member that serves the hit in the open.
+    /// Opens a stream, without a time limit.
     pub(super) async fn open_session(
         &self,
         hit: &Hit,
-        server: Option<PeerId>,
         allow_weak: bool,
         early: Vec<u8>,
     ) -> Result<(AnonymousStream, bool), Failure> {
@@ -78,6 +77,7 @@ impl Handle {
         let token = guard.token;
         let (reply, answer) = oneshot::channel();
         let connect = ConnectCall { publication: hit.id(), key: hit.key, ticket: None, early, reply, attempt: None };
+        let server = self.shared.server_reader.get().and_then(|read_server| read_server(hit));
         let hit = Box::new(hit.clone());
         let command = match server {
             _ if self.is_open => Command::ConnectOpenly { token, hit },

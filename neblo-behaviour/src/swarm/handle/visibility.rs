@@ -4,6 +4,7 @@ use libp2p_identity::PeerId;
 use neblo_protocol::interface::{Command, Failure};
 
 use super::{Handle, Request};
+use crate::swarm::shared::ServerReader;
 use crate::swarm::{crowd::Trust, offers::Anonymity};
 
 /// # Services that need not hide
@@ -40,6 +41,13 @@ impl Handle {
     /// Only [`Closed`](Failure::Closed) and [`NotPolled`](Failure::NotPolled).
     pub(crate) async fn avoid_first_relays(&self, peers: Vec<PeerId>) -> Result<(), Failure> {
         self.submit(Request::Notify(Command::AvoidFirstRelays { peers })).await
+    }
+
+    /// Tells the node how a hit names the member that serves it in the open. Only the first call counts.
+    ///
+    /// Each stream of each handle then fails with [`ServerIsFirstRelay`](Failure::ServerIsFirstRelay) if that member would learn who asks.
+    pub(crate) fn set_server_reader(&self, read_server: ServerReader) {
+        self.shared.server_reader.get_or_init(|| read_server);
     }
 
     /// Derives the secret of the service with this name. Nobody without `seed` can link an open service to its hidden one.

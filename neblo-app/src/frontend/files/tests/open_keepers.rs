@@ -2,8 +2,9 @@
 
 use futures::StreamExt;
 use libp2p::identity::ed25519::Keypair;
-use neblo_behaviour::internal::{HandleExt, Offer};
+use neblo_behaviour::internal::{Announcement, CatalogueState, HandleExt, Hit, Offer};
 
+use super::searches::overfill_catalogue;
 use super::stand_in::Circle;
 use super::*;
 use crate::{
@@ -50,9 +51,25 @@ impl<'a> Keeper<'a> {
         self.circle.user.get(&link, to, |_, _| {}).await.unwrap_err();
     }
 
-    async fn list_copy(&self, leased: &[u8]) -> Offer {
+    fn write_copy(&self, leased: &[u8], key: &[u8; 32]) -> Vec<u8> {
         let lease = Lease::read(leased, &Metadata::decode(leased).unwrap()).unwrap();
-        self.circle.offer(|key| CopyMark::sign(&self.identity, key, lease.id, true).add_to(leased).unwrap()).await
+        CopyMark::sign(&self.identity, key, lease.id, true).add_to(leased).unwrap()
+    }
+
+    async fn list_copy(&self, leased: &[u8]) -> Offer {
+        self.circle.offer(|key| self.write_copy(leased, key)).await
+    }
+
+    async fn is_asked_for_copy_that_only_the_leader_lists(&self) -> bool {
+        let file = Metadata::file("unseen".into(), [self.number + 20; 32], 4);
+        let blank = Announcement { secret: [self.number; 32], payload: Vec::new(), expiry_day: u32::MAX };
+        let key = blank.key();
+        let payload = self.write_copy(&self.circle.write_leased(&file, file.root), &key);
+        let copy = self.circle.stand_in.handle().offer_row(Announcement { payload, ..blank });
+        copy.wait_until_held(Duration::from_secs(600)).await.unwrap();
+        let is_asked = self.has_caller(&[&copy], self.get(&file)).await;
+        assert!(self.circle.user.handle().follow_rows().list().iter().all(|hit| hit.key != key));
+        is_asked
     }
 
     async fn is_asked_for_whole_copy(&self) -> bool {
@@ -85,23 +102,61 @@ impl<'a> Keeper<'a> {
     }
 }
 
+/// Lists two keepers. The first is the user's first relay.
+async fn list_keepers<'a>(circle: &'a Circle<'a>) -> [Keeper<'a>; 2] {
+    circle.net.advance(Duration::from_secs(60)).await;
+    let relays = circle.user.handle().details().await.unwrap().first_relay_nodes;
+    let candidates = [&circle.others[1], &circle.others[2], &circle.stand_in].into_iter();
+    let (first, others): (Vec<&Files>, Vec<_>) = candidates
+        .partition(|member| relays == [member.node().data().identity().unwrap().public().to_peer_id().to_bytes()]);
+    // Two keepers among three possible relays are too many to avoid.
+    let other = Keeper::list(circle, others[0], 1).await;
+    [Keeper::list(circle, first[0], 2).await, other]
+}
+
 #[test]
 fn neither_a_reader_nor_a_publisher_comes_to_a_keeper_that_is_its_first_relay() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
-        net.advance(Duration::from_secs(60)).await;
-        let relays = circle.user.handle().details().await.unwrap().first_relay_nodes;
-        let candidates = [&circle.others[1], &circle.others[2], &circle.stand_in].into_iter();
-        let (first, others): (Vec<&Files>, Vec<_>) = candidates
-            .partition(|member| relays == [member.node().data().identity().unwrap().public().to_peer_id().to_bytes()]);
-        // Two keepers among three possible relays are too many to avoid.
-        let other = Keeper::list(&circle, others[0], 1).await;
-        let first_relay = Keeper::list(&circle, first[0], 2).await;
+        let [first_relay, other] = list_keepers(&circle).await;
         for (keeper, may_come) in [(&first_relay, false), (&other, true)] {
             assert_eq!(keeper.is_asked_for_whole_copy().await, may_come, "a whole copy");
             assert_eq!(keeper.is_asked_for_growing_copy().await, may_come, "a growing copy");
             assert_eq!(keeper.is_visited_by_publisher().await, may_come, "a visit");
         }
+    });
+}
+
+#[test]
+fn a_reader_takes_no_copy_from_a_first_relay_that_is_not_listed_as_a_keeper() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net).await;
+        let [first_relay, other] = list_keepers(&circle).await;
+        let mut keepers = [(first_relay, false), (other, true)];
+        for (keeper, _) in &mut keepers {
+            keeper.row = circle.offer(|_| b"no keeper".to_vec()).await;
+        }
+        let catalogue = circle.user.handle().follow_rows();
+        let is_keeper = |hit: &Hit| KeeperMark::read(&hit.payload, &hit.key).is_some();
+        net.wait_until(async || !catalogue.list().iter().any(is_keeper)).await;
+        for (keeper, may_come) in &keepers {
+            assert_eq!(keeper.is_asked_for_whole_copy().await, *may_come);
+        }
+    });
+}
+
+#[test]
+#[ignore = "runs in .ci/long-tests"]
+fn a_reader_with_a_partial_catalogue_takes_no_copy_from_its_first_relay() {
+    neblo_testing::run(async |net| {
+        let circle = Circle::start(&net).await;
+        let [first_relay, other] = list_keepers(&circle).await;
+        let members: Vec<_> = circle.others.iter().chain([&circle.stand_in, &circle.user]).collect();
+        let _offers = overfill_catalogue(&members);
+        let catalogue = circle.user.handle().follow_rows();
+        net.wait_until(async || catalogue.state() == CatalogueState::Partial).await;
+        assert!(!first_relay.is_asked_for_copy_that_only_the_leader_lists().await);
+        assert!(other.is_asked_for_copy_that_only_the_leader_lists().await);
     });
 }
 

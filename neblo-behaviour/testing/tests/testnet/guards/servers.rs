@@ -1,6 +1,6 @@
 //! A member that learns what is asked must not be the first relay, which learns who asks.
 
-use neblo_behaviour::internal::HandleExt;
+use neblo_behaviour::internal::{Announcement, HandleExt};
 
 use super::*;
 
@@ -17,23 +17,36 @@ async fn start_exposed_circle(net: &Testnet) -> (Vec<Member>, usize) {
 }
 
 #[test]
-fn a_finder_opens_no_stream_to_a_server_that_is_its_first_relay() {
+fn no_call_opens_a_stream_to_a_server_that_is_its_first_relay() {
     run(async |net| {
         let (members, first_relay) = start_exposed_circle(&net).await;
         let user = members[4].handle();
-        let _listener = members[0].handle().listen("box").await.unwrap();
+        user.set_server_reader(|hit| hit.payload.to_vec().try_into().ok());
+        let mut incoming = members[0].handle().incoming();
+        tokio::spawn(async move {
+            let mut streams = Vec::new();
+            while let Some(stream) = incoming.next().await {
+                streams.push(stream.accept().await);
+            }
+        });
         let catalogue = user.follow_rows();
-        net.wait_until(async || !catalogue.list().is_empty()).await;
         for (number, member) in members[..4].iter().enumerate() {
-            let server = member.peer_id();
+            let payload = member.peer_id().to_bytes();
+            let announcement = Announcement { secret: [number as u8; 32], payload, expiry_day: u32::MAX };
+            let key = announcement.key();
+            let _offer = members[0].handle().offer_row(announcement);
+            let find_hit = || catalogue.list().into_iter().find(|hit| hit.key == key);
+            net.wait_until(async || find_hit().is_some()).await;
+            let hit = find_hit().unwrap();
+
+            let expected = if number == first_relay { Err(Failure::ServerIsFirstRelay) } else { Ok(()) };
+            assert_eq!(user.connect(&hit, false).await.map(drop), expected, "member {number}");
             for is_ahead in [false, true] {
-                let finder = user.find(Vec::new(), 0, |_| true).with_hits(catalogue.list());
-                let mut finder = finder.with_servers(move |_| Some(server));
+                let mut finder = user.find(Vec::new(), 0, |_| true).with_hits(vec![hit.clone()]);
                 if is_ahead {
                     finder.connect_ahead(&[]);
                 }
                 let (_, opened) = finder.connect(&[]).await.unwrap();
-                let expected = if number == first_relay { Err(Failure::ServerIsFirstRelay) } else { Ok(()) };
                 assert_eq!(opened.map(drop), expected, "member {number}");
             }
         }
