@@ -54,8 +54,7 @@ impl Handle {
     ///
     /// - [`Invalid`](Failure::Invalid): this node offers that already, or a text has a control character, such as a line break. A name
     ///   has 1 to 255 bytes, and a description at most [`MAX_DESCRIPTION`](super::MAX_DESCRIPTION).
-    /// - [`LimitReached`](Failure::LimitReached): the node has 100,000 listeners.
-    /// - [`Refused`](Failure::Refused): the leader has no room.
+    /// - [`LimitReached`](Failure::LimitReached): the node has 100,000 listeners, or the leader has no room.
     /// - All failures of [`ready`](Self::ready), if the network is not ready before the deadline.
     #[doc(alias("publish", "announce"))]
     pub async fn offer(&self, name: &str, description: &str) -> Result<Listener, Failure> {

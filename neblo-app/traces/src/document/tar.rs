@@ -25,7 +25,7 @@ pub(crate) fn read_header(bytes: &[u8]) -> Option<&Header> {
     let header = Header::from_byte_slice(bytes.get(..BLOCK as usize)?);
     let mut summed = header.clone();
     summed.set_cksum();
-    (header.cksum().ok()? == summed.cksum().ok()?).then_some(header)
+    if header.cksum().ok()? == summed.cksum().ok()? { Some(header) } else { None }
 }
 
 pub(crate) fn search(from: &mut dyn Source, scan: &mut Scan) -> io::Result<()> {
