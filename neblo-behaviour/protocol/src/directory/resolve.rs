@@ -465,6 +465,33 @@ mod tests {
     use crate::leader_rpc::{Envelope, LeaderRequest};
     use crate::path::PathMessage;
 
+    /// Returns a leader that has got a request for each of these own rows through the last relay 7.
+    fn ask_for_own_rows(rows: impl Iterator<Item = u64>) -> Directory<u32> {
+        let subgroup = OverlayAddr(1);
+        let others = || OtherLeaders { leaders: Vec::new(), changed_at: Time(0) };
+        let mut directory = Directory::new(1, Duration::from_secs(60));
+        run_at(Time(0), &mut directory, |directory, ctx| {
+            directory.lead(ctx, Some(Leadership { subgroup, term: 1 }));
+            for (request, row) in (0..).zip(rows) {
+                let resolve = Resolve { request, subgroup, row, ticket: [9; 16], nonce: None };
+                let envelope = Envelope { reply: [0; 32], request: LeaderRequest::Resolve(resolve) };
+                directory.on_request(ctx, &[0; 32], &others, PathEnd { last_relay: 7, id: 70 }, envelope);
+            }
+        });
+        directory
+    }
+
+    #[test]
+    fn requests_for_own_rows_are_limited_for_each_last_relay_and_for_each_row() {
+        let mut streams = ask_for_own_rows(0..LOCAL_STREAMS_PER_RELAY.burst).streams;
+        assert!(!streams.admit_local(Time(0), Party::Node(7), u64::MAX));
+        assert!(streams.admit_local(Time(0), Party::Node(8), u64::MAX));
+
+        let mut streams = ask_for_own_rows((0..STREAMS_PER_ROW.burst).map(|_| 5)).streams;
+        assert!(!streams.admit_local(Time(0), Party::Node(7), 5));
+        assert!(streams.admit_local(Time(0), Party::Node(7), 6));
+    }
+
     /// Requesters ask again if the publisher's path takes long to repair. Then both answers arrive at once.
     #[test]
     fn a_repeated_request_leads_to_one_stream() {

@@ -1,6 +1,7 @@
 //! Sends a wrong field to each place in `openapi.json` that takes fields.
 
 use axum::{Router, http::StatusCode};
+use futures::SinkExt;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -15,6 +16,21 @@ use crate::{
 };
 
 const SLIP: &str = "misspelt";
+
+#[tokio::test]
+async fn a_long_body_is_not_read_to_its_end() {
+    let chunk = Bytes::from(vec![0; 1 << 20]);
+    let (mut sender, chunks) = futures::channel::mpsc::channel(0);
+    let sending = async move {
+        for _ in 0..2 * MAX_DISCARDED / chunk.len() {
+            sender.send(Ok::<_, std::io::Error>(chunk.clone())).await?;
+        }
+        Ok::<_, futures::channel::mpsc::SendError>(())
+    };
+    let (sent, read) = futures::join!(sending, read_body(Body::from_stream(chunks), MAX_REQUEST));
+    assert!(read.unwrap_err().message.contains("longer than the limit"));
+    assert!(sent.is_err());
+}
 
 async fn send(router: &Router, method: &str, path: &str, header: &Value, body: &str) -> (StatusCode, Value) {
     let request = Request::builder().method(method.to_uppercase().as_str()).uri(path);

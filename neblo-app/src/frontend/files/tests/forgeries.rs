@@ -173,7 +173,8 @@ fn a_followed_link_never_leads_back_to_an_older_version() {
             signer.sign(&mut version, 0).unwrap();
             version
         });
-        for (version, is_followed) in [(second, true), (first, false), (third, true)] {
+        let forged = Metadata { root: [4; 32], ..third.clone() };
+        for (version, is_followed) in [(second, true), (first, false), (forged, false), (third, true)] {
             net.wait_until(async || circle.user.handle().follow_rows().list().is_empty()).await;
             let _row = circle.offer(|_| version.encode().unwrap()).await;
             let link = FollowLink { network: circle.network().to_owned(), key: signer.key(), is_unlisted: false };

@@ -12,6 +12,7 @@ use crate::{
         Metadata,
         keeper::{CopyMark, Declined, KeeperMark},
         lease::Lease,
+        revocation::RevocationRow,
     },
     model::KeepRequest,
 };
@@ -60,14 +61,23 @@ impl<'a> Keeper<'a> {
         self.circle.offer(|key| self.write_copy(leased, key)).await
     }
 
-    async fn is_asked_for_copy_that_only_the_leader_lists(&self) -> bool {
-        let file = Metadata::file("unseen".into(), [self.number + 20; 32], 4);
-        let blank = Announcement { secret: [self.number; 32], payload: Vec::new(), expiry_day: u32::MAX };
+    /// Lets the user hear that a file is taken back. Returns that file.
+    async fn revoke_file(&self) -> Metadata {
+        let file = Metadata::file("revoked".into(), [self.number + 30; 32], 4);
+        let lease = Lease::read(&self.circle.write_leased(&file, file.root), &file).unwrap();
+        let revocation = RevocationRow::sign(file.root, lease.id.serial, lease.last_day, true);
+        let _row = self.circle.offer(|_| revocation.encode()).await;
+        self.circle.net.advance(Duration::from_secs(1)).await;
+        file
+    }
+
+    async fn is_asked_for_copy_that_only_the_leader_lists(&self, file: &Metadata) -> bool {
+        let blank = Announcement { secret: file.root, payload: Vec::new(), expiry_day: u32::MAX };
         let key = blank.key();
-        let payload = self.write_copy(&self.circle.write_leased(&file, file.root), &key);
+        let payload = self.write_copy(&self.circle.write_leased(file, file.root), &key);
         let copy = self.circle.stand_in.handle().offer_row(Announcement { payload, ..blank });
         copy.wait_until_held(Duration::from_secs(600)).await.unwrap();
-        let is_asked = self.has_caller(&[&copy], self.get(&file)).await;
+        let is_asked = self.has_caller(&[&copy], self.get(file)).await;
         assert!(self.circle.user.handle().follow_rows().list().iter().all(|hit| hit.key != key));
         is_asked
     }
@@ -147,16 +157,19 @@ fn a_reader_takes_no_copy_from_a_first_relay_that_is_not_listed_as_a_keeper() {
 
 #[test]
 #[ignore = "runs in .ci/long-tests"]
-fn a_reader_with_a_partial_catalogue_takes_no_copy_from_its_first_relay() {
+fn a_reader_with_a_partial_catalogue_takes_no_copy_from_its_first_relay_and_no_revoked_one() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
         let [first_relay, other] = list_keepers(&circle).await;
+        let revoked = other.revoke_file().await;
         let members: Vec<_> = circle.others.iter().chain([&circle.stand_in, &circle.user]).collect();
         let _offers = overfill_catalogue(&members);
         let catalogue = circle.user.handle().follow_rows();
         net.wait_until(async || catalogue.state() == CatalogueState::Partial).await;
-        assert!(!first_relay.is_asked_for_copy_that_only_the_leader_lists().await);
-        assert!(other.is_asked_for_copy_that_only_the_leader_lists().await);
+        let [one, another] = [21, 22].map(|root| Metadata::file("unseen".into(), [root; 32], 4));
+        assert!(!first_relay.is_asked_for_copy_that_only_the_leader_lists(&one).await, "its first relay");
+        assert!(!other.is_asked_for_copy_that_only_the_leader_lists(&revoked).await, "a revoked copy");
+        assert!(other.is_asked_for_copy_that_only_the_leader_lists(&another).await, "a valid copy");
     });
 }
 

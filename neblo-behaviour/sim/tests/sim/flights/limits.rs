@@ -55,6 +55,29 @@ fn a_hop_takes_the_flights_of_a_neighbour_at_a_limited_rate() {
     assert_eq!(*overloads.borrow(), [false, true, false]);
 }
 
+/// It knows the sender, so it must not read the request as a forwarder.
+#[test]
+fn the_first_relay_of_a_flight_does_not_forward_its_request() {
+    let mut sim = start_settled_ring(25, 20);
+    let hops = watch_hops(&mut sim);
+    let mut forwarded = 0;
+    for number in 0..300 {
+        let to = name_address(number);
+        assert!(ask(&mut sim, 0, to).is_ok());
+        let hops = hops.take();
+        // A shorter flight may have begun with its sender as the first relay.
+        if count_flights(&hops) != 3 {
+            continue;
+        }
+        let owner = find_owner(&sim, to);
+        for hop in hops.iter().filter(|hop| hop.flight.is_none() && hop.to != owner) {
+            assert_ne!(hop.to, hops[0].to, "request {number}");
+            forwarded += 1;
+        }
+    }
+    assert!(forwarded > 50, "{forwarded}");
+}
+
 #[test]
 fn one_accomplice_is_no_proof_of_a_neighbours_key() {
     let (sender, marker, accomplice) = (0, 1, 2);
