@@ -7,6 +7,7 @@ mod wording_tests;
 
 use std::fmt;
 
+use neblo_behaviour::{Cause, Failure};
 pub(crate) use neblo_platform::shell::quote;
 use serde::{Deserialize, Serialize};
 
@@ -80,12 +81,15 @@ pub struct Problem {
     /// The next step for the user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// The error of the framework behind it. It does not cross the API.
+    #[serde(skip)]
+    cause: Option<Cause>,
 }
 
 impl Problem {
     /// Creates a problem. [`Problem::hint`] adds the next step.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), hint: None }
+        Self { code, message: message.into(), hint: None, cause: None }
     }
 
     /// A problem of the kind [`Code::Failed`].
@@ -111,6 +115,16 @@ impl Problem {
         self.hint = Some(hint.into());
         self
     }
+
+    /// Returns whether the same call can succeed later, because the cause lies with a node that comes and goes.
+    ///
+    /// If it is false, the program or a user must decide first. After [`Code::Partial`], the message says what is left.
+    pub fn is_retryable(&self) -> bool {
+        match self.cause.as_deref().and_then(|cause| cause.downcast_ref::<Failure>()) {
+            Some(failure) => failure.is_retryable(),
+            None => matches!(self.code, Code::NotRunning | Code::NotFound | Code::Unreachable),
+        }
+    }
 }
 
 impl fmt::Display for Problem {
@@ -123,7 +137,11 @@ impl fmt::Display for Problem {
     }
 }
 
-impl std::error::Error for Problem {}
+impl std::error::Error for Problem {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(self.cause.as_deref()?)
+    }
+}
 
 /// A problem as a JSON object: `{"error": {...}}`.
 #[derive(Clone, Debug, Serialize, Deserialize)]

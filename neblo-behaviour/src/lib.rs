@@ -30,8 +30,8 @@ pub mod protocol {
 #[cfg(feature = "swarm")]
 pub use budget::MemoryBudget;
 pub use neblo_protocol::interface::{
-    FIRST_USER_PORT, Failure, Limit, MAX_COPIES, MAX_PAYLOAD, Migration, Ownership, Passage, Recipients, Regeneration,
-    Role,
+    Cause, FIRST_USER_PORT, Failure, Limit, MAX_COPIES, MAX_PAYLOAD, Migration, Ownership, Passage, Recipients,
+    Regeneration, Role,
 };
 pub use neblo_protocol::{
     AddrRange, Config, Mechanism, OverlayAddr, PathPolicy, ReturnWay, address::in_range, config::Resources,

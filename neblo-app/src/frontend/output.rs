@@ -138,8 +138,9 @@ impl Output {
 
     /// Reports a problem on stderr. With `--json` it also writes an object to stdout.
     pub(crate) fn problem(self, problem: &Problem) {
-        let message = hide_codes(&problem.message);
-        let problem = Problem { code: problem.code, message, hint: problem.hint.as_deref().map(hide_codes) };
+        let mut problem = problem.clone();
+        problem.message = hide_codes(&problem.message);
+        problem.hint = problem.hint.as_deref().map(hide_codes);
         self.say(format_args!("error: {problem}"));
         if self.json {
             let object = ErrorObject { error: problem };

@@ -122,7 +122,7 @@ pub(super) fn name_host(address: &Multiaddr) -> String {
 
 fn explain_closed_door(address: &Multiaddr, reach: Option<Reach>, why: &DialCause) -> NodeProblem {
     // Only a computer that refuses is known to be in this home.
-    let is_refused = matches!(why, DialCause::Other(cause) if cause.contains("refused"));
+    let is_refused = matches!(why, DialCause::Other(cause) if cause.to_string().contains("refused"));
     if reach == Some(Reach::Lan) && !is_refused {
         return unreachable("your code works only in the home network of the friend who made it")
             .next(NextStep::AskForReachableCode);
@@ -233,13 +233,14 @@ mod tests {
         );
         assert!(!closed.contains('/') && !closed.contains("code"), "{closed}");
         assert!(
-            explain("/dns4/example.org/udp/7/quic-v1", DialCause::Other("refused".into()))
+            explain("/dns4/example.org/udp/7/quic-v1", DialCause::Other(neblo_host::Cause::new("refused")))
                 .contains("at example.org cannot")
         );
         assert!(explain("/ip4/192.168.1.7/tcp/1", DialCause::NoAnswer).contains("only in the home network"));
         // A computer that refuses is in this home network.
         assert!(
-            explain("/ip4/192.168.1.7/tcp/1", DialCause::Other("refused".into())).contains("whether NEBLO runs there")
+            explain("/ip4/192.168.1.7/tcp/1", DialCause::Other(neblo_host::Cause::new("refused")))
+                .contains("whether NEBLO runs there")
         );
     }
 

@@ -11,7 +11,8 @@ use crate::{
 
 /// Explains `failure` to a user who wanted `what` (as in "cannot search").
 pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
-    let problem = |code| NodeProblem::new(code, format!("cannot {what}: {}", describe(failure)));
+    let problem =
+        |code| NodeProblem::new(code, format!("cannot {what}: {}", describe(failure))).caused_by(failure.clone());
     let unreachable = problem(Code::Unreachable);
     match failure {
         Failure::TooFew { .. } => unreachable.next(NextStep::Invite),
@@ -69,7 +70,7 @@ pub(super) fn describe(failure: &Failure) -> String {
 impl From<neblo_host::Error> for NodeProblem {
     fn from(error: neblo_host::Error) -> Self {
         use neblo_host::Error;
-        let problem = |code| Self::new(code, error.to_string());
+        let problem = |code| Self::new(code, error.to_string()).caused_by(error.clone());
         let usage = problem(Code::Usage);
         match &error {
             Error::Protocol(failure) => explain("read the state of the node", failure),
@@ -103,4 +104,23 @@ impl From<neblo_host::Error> for NodeProblem {
 /// Says that a download was stopped.
 pub(super) fn cancelled() -> NodeProblem {
     NodeProblem::new(Code::Interrupted, FetchError::Cancelled.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::error::Error;
+
+    use super::*;
+    use crate::problem::Problem;
+
+    #[test]
+    fn a_problem_keeps_its_failure_and_says_whether_to_try_again() {
+        for (failure, is_retryable) in [(Failure::NoPath, true), (Failure::Removed, false)] {
+            let problem = Problem::from(explain("search", &failure));
+            assert_eq!(problem.source().and_then(|source| source.downcast_ref()), Some(&failure));
+            assert_eq!((problem.code, problem.is_retryable()), (Code::Unreachable, is_retryable));
+        }
+        assert!(Problem::new(Code::NotRunning, "no node runs").is_retryable());
+        assert!(!Problem::usage("no such option").is_retryable());
+    }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use neblo_behaviour::Cause;
 use serde::{Deserialize, Serialize};
 
 use super::{Code, Problem};
@@ -14,6 +15,7 @@ pub(crate) struct NodeProblem {
     /// The failure and its cause. It names no command and no option.
     pub(crate) message: String,
     pub(crate) next: Option<NextStep>,
+    pub(crate) cause: Option<Cause>,
 }
 
 /// A user's next step after a problem.
@@ -183,7 +185,7 @@ pub(crate) fn remove_terminal_advice(text: &mut String) {
 
 impl NodeProblem {
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), next: None }
+        Self { code, message: message.into(), next: None, cause: None }
     }
 
     pub(crate) fn failed(message: impl Into<String>) -> Self {
@@ -192,6 +194,11 @@ impl NodeProblem {
 
     pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self::new(Code::Usage, message)
+    }
+
+    /// Keeps the error behind it, for a program that embeds the node.
+    pub(crate) fn caused_by(self, error: impl std::error::Error + Send + Sync + 'static) -> Self {
+        Self { cause: Some(Cause::new(error)), ..self }
     }
 
     /// Adds the next step.
@@ -211,7 +218,12 @@ impl NodeProblem {
 
     /// Puts the next step into the words of a front end.
     pub(crate) fn word(self, write_hint: impl FnOnce(&NextStep) -> Option<String>) -> Problem {
-        Problem { hint: self.next.as_ref().and_then(write_hint), code: self.code, message: self.message }
+        Problem {
+            hint: self.next.as_ref().and_then(write_hint),
+            code: self.code,
+            message: self.message,
+            cause: self.cause,
+        }
     }
 }
 
@@ -222,8 +234,8 @@ impl fmt::Display for NodeProblem {
 }
 
 impl From<Problem> for NodeProblem {
-    fn from(Problem { code, message, hint }: Problem) -> Self {
-        Self { code, message, next: hint.map(NextStep::from_hint) }
+    fn from(Problem { code, message, hint, cause }: Problem) -> Self {
+        Self { code, message, next: hint.map(NextStep::from_hint), cause }
     }
 }
 

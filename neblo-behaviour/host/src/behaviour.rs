@@ -46,7 +46,7 @@ use self::public_only::PublicOnly;
 use self::relay_client::RelayClient;
 use self::relay_limits::relay_config;
 use self::relay_server::RelayServer;
-use crate::cause::Cause;
+use crate::Cause;
 use crate::{builder::Builder, error::Error};
 
 pub(crate) use self::circuit_queue::CircuitQueue;

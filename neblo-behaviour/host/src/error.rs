@@ -6,7 +6,8 @@ use libp2p::{Multiaddr, TransportError, swarm::DialError};
 use neblo_behaviour::internal::address_policy::Veto;
 use neblo_behaviour::swarm::circle::MAX_STEPS;
 
-use crate::cause::{Cause, find_cause};
+use crate::Cause;
+use crate::cause::explain_by_source;
 
 /// A failure of a host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -125,9 +126,9 @@ pub enum DialCause {
     /// A peer with another identity has the address.
     #[error("another node answers there")]
     WrongPeer,
-    /// Another cause, in the words of the system or of libp2p.
+    /// Another error of the system or of libp2p.
     #[error("{0}")]
-    Other(String),
+    Other(#[source] Cause),
     /// The lookup of a host name has found nothing.
     #[error("the name has no address")]
     UnknownName,
@@ -148,30 +149,45 @@ impl DialCause {
 }
 
 /// Lists what has failed at each address.
-pub(crate) fn list_failures(error: &DialError) -> Vec<DialFailure> {
+pub(crate) fn list_failures(error: DialError) -> Vec<DialFailure> {
     let cause = match error {
         DialError::Transport(errors) => {
-            let read = |(address, error): &(Multiaddr, _)| DialFailure {
-                address: Some(address.clone()),
-                cause: read_transport_error(error),
-            };
-            return errors.iter().map(read).collect();
+            let read = |(address, error)| DialFailure { address: Some(address), cause: read_transport_error(error) };
+            return errors.into_iter().map(read).collect();
         }
         DialError::WrongPeerId { .. } => DialCause::WrongPeer,
-        error => DialCause::Other(error.to_string()),
+        error => DialCause::Other(Cause::new(error)),
     };
     vec![DialFailure { address: None, cause }]
 }
 
-fn read_transport_error(error: &TransportError<std::io::Error>) -> DialCause {
+fn read_transport_error(error: TransportError<std::io::Error>) -> DialCause {
     let TransportError::Other(error) = error else { return DialCause::Unsupported };
-    let cause = find_cause(error);
+    let cause = explain_by_source(error);
+    let text = cause.to_string();
     // libp2p wraps an error in types that nobody can name, so only its words tell which it is.
     let vetoes = [Veto::Undialable, Veto::Private, Veto::NoIpv4, Veto::NoIpv6, Veto::BesideVpn, Veto::InterfaceDown];
     let mut own = vetoes.map(DialCause::Vetoed).into_iter().chain([DialCause::UnknownName, DialCause::Unsupported]);
-    if let Some(own) = own.find(|own| own.to_string() == cause) {
+    if let Some(own) = own.find(|own| own.to_string() == text) {
         return own;
     }
     // Each transport has words of its own for that.
-    if cause.contains("timed out") || cause.contains("Timeout") { DialCause::NoAnswer } else { DialCause::Other(cause) }
+    if text.contains("timed out") || text.contains("Timeout") { DialCause::NoAnswer } else { DialCause::Other(cause) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::error::Error as _;
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_dial_keeps_the_error_of_the_system() {
+        let refusal = TransportError::Other(io::Error::from(ErrorKind::ConnectionRefused));
+        let failures = list_failures(DialError::Transport(vec![(Multiaddr::empty(), refusal)]));
+        let source = failures[0].cause.source().and_then(|source| source.downcast_ref::<io::Error>());
+        assert_eq!(source.map(io::Error::kind), Some(ErrorKind::ConnectionRefused));
+        assert_eq!(failures[0].cause.to_string(), "connection refused");
+    }
 }

@@ -1,6 +1,6 @@
 //! A storage in a folder.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,8 @@ use neblo_durable::{create_folder, replace_file};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::cause::Cause;
+use crate::Cause;
+use crate::cause::explain_file;
 use crate::{error::Error, membership::Membership, post_files::PostFiles, saved_state::SavedState, storage::Storage};
 
 const IDENTITY: &str = "identity";
@@ -61,8 +62,10 @@ impl Folder {
         let path = path.as_ref();
         let folder = Self::try_open(path).map_err(|error| explain(path, error))?;
         if let Some(Err(error)) = folder.read(STATE)?.map(|bytes| serde_json::from_slice::<StateFile>(&bytes)) {
-            let cause = Cause::of_file(&path.join(STATE), error);
-            return Err(Error::Storage(cause.with_advice("without this file, the node asks its circle again")));
+            let file = path.join(STATE);
+            let text =
+                format!("cannot use {}: {error}; without this file, the node asks its circle again", file.display());
+            return Err(Error::Storage(Cause::with_text(text, error)));
         }
         Ok(folder)
     }
@@ -72,7 +75,7 @@ impl Folder {
         let path = std::path::absolute(path)?;
         create_folder(&path, |path| fs::create_dir_all(path))?;
         let lock = File::options().create(true).append(true).read(true).open(path.join("lock"))?;
-        lock.try_lock().map_err(|error| io::Error::other(format!("another node may use it: {error}")))?;
+        lock.try_lock().map_err(|error| io::Error::other(LockError(error)))?;
         // One pending signal is enough: the next write saves all changes.
         let (changed, changes) = sync_channel(1);
         let state =
@@ -153,8 +156,12 @@ impl Storage for Folder {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("another node may use it: {0}")]
+struct LockError(#[source] TryLockError);
+
 fn explain(path: &Path, error: impl std::error::Error + Send + Sync + 'static) -> Error {
-    Error::Storage(Cause::of_file(path, error))
+    Error::Storage(explain_file(path, error))
 }
 
 fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {

@@ -33,13 +33,12 @@ mod transport;
 mod udp_sockets;
 
 pub use builder::Builder;
-pub use cause::Cause;
 pub use code::{AddressMessage, JoinCode, RecoveryText};
 pub use error::{DialCause, DialFailure, Error};
 pub use folder::Folder;
 pub use host::{ActivityWatch, Host, Joined, Peer};
 pub use libp2p;
-pub use neblo_behaviour::{self, Failure, Handle, MemoryBudget, State, net, topic};
+pub use neblo_behaviour::{self, Cause, Failure, Handle, MemoryBudget, State, net, topic};
 pub use own_behaviour::OwnBehaviour;
 pub use post_files::PostFiles;
 pub use saved_state::SavedState;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use neblo_behaviour::topic::{MAX_POST, PostRecord};
 use neblo_durable::{Durability, create_folder, replace_file_with, sync_folder_of};
 
-use crate::cause::Cause;
+use crate::cause::explain_file;
 use crate::error::Error;
 
 /// A longer file is no record.
@@ -55,7 +55,7 @@ impl PostFiles {
     ///
     /// The folder cannot be written.
     pub fn save(&self, records: &[PostRecord]) -> Result<(), Error> {
-        self.try_save(records).map_err(|error| Error::Storage(Cause::of_file(&self.0, error)))
+        self.try_save(records).map_err(|error| Error::Storage(explain_file(&self.0, error)))
     }
 
     fn try_save(&self, records: &[PostRecord]) -> io::Result<()> {

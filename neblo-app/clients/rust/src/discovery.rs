@@ -26,8 +26,9 @@ impl Endpoint {
 
     pub(crate) fn for_data_dir(dir: &Path) -> Result<Self, Error> {
         let dir = std::path::absolute(dir);
-        dir.map(Self::DataDir)
-            .map_err(|error| Error::new(Reason::Invalid, format!("this is no data directory: {error}")))
+        dir.map(Self::DataDir).map_err(|error| {
+            Error::new(Reason::Invalid, format!("this is no data directory: {error}")).with_source(error)
+        })
     }
 
     pub(crate) fn for_token(token: &str) -> Result<Self, Error> {

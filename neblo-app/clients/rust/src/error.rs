@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -44,11 +45,18 @@ pub struct Error {
     #[serde(default)]
     retryable: bool,
     retry_after_ms: Option<u64>,
+    #[serde(skip)]
+    source: Option<Arc<dyn std::error::Error + Send + Sync>>,
 }
 
 impl Error {
     pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), retryable: reason == Reason::NotRunning, retry_after_ms: None }
+        let retryable = reason == Reason::NotRunning;
+        Self { reason, message: message.into(), retryable, retry_after_ms: None, source: None }
+    }
+
+    pub(crate) fn with_source(self, source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        Self { source: Some(Arc::from(source.into())), ..self }
     }
 
     pub(crate) fn out_of_descriptors() -> Self {
@@ -61,8 +69,9 @@ impl Error {
         Self::new(Reason::NotRunning, "the NEBLO node has stopped")
     }
 
-    pub(crate) fn malformed(error: impl fmt::Display) -> Self {
-        Self::new(Reason::Invalid, format!("cannot understand the node's answer: {error}"))
+    pub(crate) fn malformed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        let error = error.into();
+        Self::new(Reason::Invalid, format!("cannot understand the node's answer: {error}")).with_source(error)
     }
 
     /// Returns the cause.
@@ -87,7 +96,11 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(self.source.as_deref()?)
+    }
+}
 
 impl From<Error> for io::Error {
     fn from(error: Error) -> Self {
@@ -103,5 +116,17 @@ impl From<Error> for io::Error {
             Reason::Aborted => ErrorKind::ConnectionAborted,
         };
         Self::new(kind, error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::error::Error as _;
+
+    #[test]
+    fn an_answer_that_makes_no_sense_keeps_the_error_of_the_parser() {
+        let error = crate::http::decode::<u8>(serde_json::Value::Null).unwrap_err();
+        assert!(error.source().is_some_and(|source| source.is::<serde_json::Error>()));
+        assert!(!error.is_retryable());
     }
 }

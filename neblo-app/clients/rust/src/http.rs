@@ -63,7 +63,7 @@ impl Api {
     pub(crate) async fn upgrade(&self, path: &str, request: &Value) -> Result<TokioIo<Upgraded>, Error> {
         let head = Request::post(path).header(header::CONNECTION, "upgrade").header(header::UPGRADE, "neblo-stream");
         let response = self.send(head, request.to_string()).await?;
-        hyper::upgrade::on(response).await.map(TokioIo::new).map_err(|_| Error::stopped())
+        hyper::upgrade::on(response).await.map(TokioIo::new).map_err(|error| Error::stopped().with_source(error))
     }
 
     async fn send(&self, head: Builder, body: String) -> Result<Response<Incoming>, Error> {
@@ -73,8 +73,8 @@ impl Api {
             Endpoint::Port { token, .. } => head.header(header::AUTHORIZATION, format!("Bearer {token}")),
         };
         let request = head.body(Full::from(body)).map_err(Error::malformed)?;
-        let mut sender = self.connect().await.map_err(|error| self.explain_unreachable(&error))?;
-        let response = sender.send_request(request).await.map_err(|_| Error::stopped())?;
+        let mut sender = self.connect().await.map_err(|error| self.explain_unreachable(&error).with_source(error))?;
+        let response = sender.send_request(request).await.map_err(|error| Error::stopped().with_source(error))?;
         let status = response.status();
         if status.is_success() || status == StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);
@@ -137,7 +137,10 @@ async fn start_http(
 }
 
 async fn read_body(response: Response<Incoming>) -> Result<Value, Error> {
-    let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await.map_err(|_| Error::stopped())?;
+    let body = Limited::new(response.into_body(), MAX_ANSWER)
+        .collect()
+        .await
+        .map_err(|error| Error::stopped().with_source(error))?;
     serde_json::from_slice(&body.to_bytes()).map_err(Error::malformed)
 }
 

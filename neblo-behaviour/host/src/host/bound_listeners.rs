@@ -9,7 +9,8 @@ use neblo_behaviour::internal::address_policy::Network;
 
 use super::listen::{check_free, explain_refusal, find_port, is_taken, set_port};
 use super::state::Shared;
-use crate::cause::Cause;
+use crate::Cause;
+use crate::cause::explain_by_source;
 use crate::error::Error;
 use crate::swarm::AnySwarm;
 
@@ -60,7 +61,7 @@ impl BoundListener {
         let address: Multiaddr = [host.into()].into_iter().chain(self.configured.iter().skip(1)).collect();
         let mut listen_on = |address: Multiaddr| {
             check_free(&address).map_err(Cause::new)?;
-            swarm.listen_on(address).map_err(Cause::with_innermost_text)
+            swarm.listen_on(address).map_err(explain_by_source)
         };
         if find_port(&address) != Some(0) {
             return listen_on(address);

@@ -87,7 +87,7 @@ pub(super) fn record_event(shared: &Shared, event: SwarmEvent<BehaviourEvent>) {
                 || state.dial_failures.contains_key(&peer)
                 || state.networks.contains_key(&peer)
             {
-                let mut failures = list_failures(&error);
+                let mut failures = list_failures(error);
                 failures.retain(|failure| failure.address.as_ref().is_none_or(|address| !guesses.contains(address)));
                 replace_failures(state.dial_failures.entry(peer).or_default(), failures);
             }

@@ -9,7 +9,8 @@ use libp2p::{Multiaddr, core::transport::ListenerId, multiaddr::Protocol, swarm:
 use neblo_behaviour::internal::address::{ip, is_v6};
 
 use super::{events::record_event, state::Shared};
-use crate::cause::{Cause, find_cause};
+use crate::Cause;
+use crate::cause::explain_by_source;
 use crate::error::Error;
 use crate::ports::{self, find_error_kind};
 use crate::{reach::AddressManager, swarm::AnySwarm};
@@ -88,7 +89,7 @@ async fn listen_on(
     }
     let within = if is_any_v6(&address) { LISTEN_V6_WITHIN } else { LISTEN_WITHIN };
     let is_any = is_any(&address);
-    let listener: ListenerId = swarm.listen_on(address).map_err(Cause::with_innermost_text)?;
+    let listener: ListenerId = swarm.listen_on(address).map_err(explain_by_source)?;
     let mut deadline = shared.clock.sleep(within);
     loop {
         let event = tokio::select! {
@@ -99,20 +100,15 @@ async fn listen_on(
                 return if is_any { Ok(None) } else { Err(Cause::new("the listener reported no address in time")) };
             }
         };
-        let result = match &event {
-            SwarmEvent::NewListenAddr { listener_id, address } if *listener_id == listener => {
-                Some(Ok(find_port(address)))
-            }
-            SwarmEvent::ListenerClosed { listener_id, reason, .. } if *listener_id == listener => {
-                let why = reason.as_ref().err().map_or_else(|| "closed".to_owned(), |error| find_cause(error));
-                Some(Err(Cause::new(why)))
-            }
-            _ => None,
-        };
         reach.on_swarm_event(swarm, &event);
-        record_event(shared, event);
-        if let Some(result) = result {
-            return result;
+        match event {
+            SwarmEvent::NewListenAddr { listener_id, address } if listener_id == listener => {
+                return Ok(find_port(&address));
+            }
+            SwarmEvent::ListenerClosed { listener_id, reason, .. } if listener_id == listener => {
+                return Err(reason.err().map_or_else(|| Cause::new("closed"), explain_by_source));
+            }
+            event => record_event(shared, event),
         }
     }
 }

@@ -9,8 +9,8 @@ use neblo_behaviour::internal::BehaviourExt;
 use neblo_behaviour::{Config, Failure, Handle};
 
 use super::Host;
+use crate::Cause;
 use crate::behaviour::{Behaviour, build_behaviour};
-use crate::cause::Cause;
 use crate::network_monitor::NetworkMonitor;
 use crate::own_behaviour::{Both, OwnBehaviour};
 use crate::swarm::AnySwarm;

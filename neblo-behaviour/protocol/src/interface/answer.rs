@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use super::limit::{Limit, SHORT_PAUSE};
-use super::{Details, Hit, Obstacle, Ownership, PublicationId, Refusal, Status};
+use super::{Cause, Details, Hit, Obstacle, Ownership, PublicationId, Refusal, Status};
 use crate::address::OverlayAddr;
 use crate::circle::CircleStatus;
 
@@ -141,9 +141,9 @@ pub enum Failure {
     /// The receiver has answered "not yet" until the time was over.
     #[error("the owner of the address cannot answer yet: its data may still be on the way")]
     NotYet,
-    /// The node has left, but no other node has all of its data. The text says why.
+    /// The node has left, but no other node has all of its data. If a range handler has failed, the source is its error.
     #[error("the node has left without handing all its data over: {0}")]
-    DataLeftBehind(String),
+    DataLeftBehind(#[source] Cause),
     /// Exits may have got the message, and none has published it in time.
     #[error("the message has not appeared in the topic: the exits or the relays drop it")]
     NotPublished,

@@ -2,6 +2,7 @@
 
 mod answer;
 mod catalogue;
+mod cause;
 mod command;
 mod consent;
 mod copies;
@@ -17,6 +18,7 @@ mod topics;
 
 pub use answer::{Answer, Failure};
 pub use catalogue::{CatalogueState, ShelfRow};
+pub use cause::Cause;
 pub use command::{Command, ExitCall, Search};
 #[doc(hidden)]
 pub use consent::{Company, Consent};

@@ -200,7 +200,7 @@ impl<P: Peer> Node<P> {
         } else {
             return None;
         };
-        Some(Failure::DataLeftBehind(cause.to_owned()))
+        Some(Failure::DataLeftBehind(crate::interface::Cause::new(cause)))
     }
 
     fn on_work_done(&mut self, step: &mut Step<'_, P>, cause: Cause) {

@@ -3,7 +3,7 @@
 //! A migration always names all addresses that the node does not own. So one successful pass makes up for all earlier failures, and it
 //! also moves data from an earlier run.
 
-use std::fmt::Display;
+use std::error::Error;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use neblo_protocol::address::{AddrRange, OverlayAddr};
 use neblo_protocol::backoff::Backoff;
-use neblo_protocol::interface::{MAX_COPIES, Migration, RangeWork, Regeneration, Role, originals};
+use neblo_protocol::interface::{Cause, MAX_COPIES, Migration, RangeWork, Regeneration, Role, originals};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -60,7 +60,7 @@ enum Trigger {
     /// A new owner waits for the data.
     Work(Arc<PendingRange>),
     /// The node has left.
-    Check(oneshot::Sender<Result<(), String>>),
+    Check(oneshot::Sender<Result<(), Cause>>),
 }
 
 #[derive(Default)]
@@ -69,7 +69,7 @@ struct Progress {
     /// The highest epoch so far.
     epoch: u64,
     /// The cause, if the last migration has failed.
-    failure: Option<String>,
+    failure: Option<Cause>,
 }
 
 /// The receiving end of a [`RangeTask`]. Dropping it removes the handler.
@@ -92,7 +92,10 @@ impl RangeRunner {
     }
 
     /// Runs the handler until the node ends.
-    pub(crate) async fn run<E: Display>(mut self, handler: impl AsyncFn(RangeChange) -> Result<(), E>) {
+    pub(crate) async fn run<E: Into<Box<dyn Error + Send + Sync>>>(
+        mut self,
+        handler: impl AsyncFn(RangeChange) -> Result<(), E>,
+    ) {
         let calls = Calls { handler, shared: self.shared.clone(), progress: Mutex::default() };
         let (triggers, trigger_queue) = mpsc::channel(MAX_JOBS);
         let (regenerations, regeneration_queue) = mpsc::channel(MAX_JOBS);
@@ -108,14 +111,14 @@ struct Calls<F> {
     progress: Mutex<Progress>,
 }
 
-impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
-    async fn call(&self, change: RangeChange) -> Result<(), String> {
-        let calling = async { (self.handler)(change).await.map_err(|error| error.to_string()) };
+impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Into<Box<dyn Error + Send + Sync>>> Calls<F> {
+    async fn call(&self, change: RangeChange) -> Result<(), Cause> {
+        let calling = async { (self.handler)(change).await.map_err(Cause::new) };
         let result = AssertUnwindSafe(calling).catch_unwind().await.unwrap_or_else(|_| {
             count(&self.shared.counters.handler_panics);
-            Err("the handler has panicked".to_owned())
+            Err(Cause::new("the handler has panicked"))
         });
-        result.inspect_err(|cause| tracing::debug!(cause, "a range handler has failed"))
+        result.inspect_err(|cause| tracing::debug!(%cause, "a range handler has failed"))
     }
 
     /// Reads the jobs in their order, so that the handler knows the new range before it migrates.
@@ -169,14 +172,14 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
     }
 
     /// Migrates once more. Nothing can be sent any more, so that succeeds only without data.
-    async fn check_leftovers(&self, triggers: &mpsc::Sender<Trigger>) -> Result<(), String> {
+    async fn check_leftovers(&self, triggers: &mpsc::Sender<Trigger>) -> Result<(), Cause> {
         let (reply, answer) = oneshot::channel();
         let earlier_failure = self.progress.lock().failure.clone();
         let _full = triggers.try_send(Trigger::Check(reply));
         match self.shared.clock.timeout(LEFTOVER_CHECK_WITHIN, answer).await {
             Ok(Ok(Ok(()))) => Ok(()),
             Ok(Ok(Err(cause))) => Err(earlier_failure.unwrap_or(cause)),
-            _ => Err(earlier_failure.unwrap_or_else(|| "no other node has taken it in time".to_owned())),
+            _ => Err(earlier_failure.unwrap_or_else(|| Cause::new("no other node has taken it in time"))),
         }
     }
 
@@ -232,7 +235,7 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
     /// Calls the handler for each copy, with all addresses that the node does not own.
     ///
     /// A node that has left can send nothing, so only a check for leftovers calls the handler then.
-    async fn migrate(&self, is_check: bool) -> Result<(), String> {
+    async fn migrate(&self, is_check: bool) -> Result<(), Cause> {
         let mut result = Ok(());
         for copy in 0..MAX_COPIES {
             let (position, epoch) = {
@@ -240,7 +243,7 @@ impl<F: AsyncFn(RangeChange) -> Result<(), E>, E: Display> Calls<F> {
                 (progress.position, progress.epoch)
             };
             if !position.is_joined && !is_check {
-                return result.and(Err("no other node has taken it in time".to_owned()));
+                return result.and(Err(Cause::new("no other node has taken it in time")));
             }
             let others = match position.range {
                 Some(owned) if owned.after == owned.to => return result,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::channel::oneshot;
 use libp2p_identity::PeerId;
 use neblo_protocol::address::AddrRange;
-use neblo_protocol::interface::{Failure, Limit, RangeWork};
+use neblo_protocol::interface::{Cause, Failure, Limit, RangeWork};
 use neblo_protocol::node::Node;
 use tokio::sync::mpsc;
 
@@ -44,7 +44,7 @@ pub(super) enum RangeJob {
     Position(Position),
     Work(RangeWork, Arc<PendingRange>),
     /// The node has left. The answer says why the handler still has data.
-    CheckLeftovers(oneshot::Sender<Result<(), String>>),
+    CheckLeftovers(oneshot::Sender<Result<(), Cause>>),
 }
 
 /// The checks for data that is left after leaving.
@@ -52,7 +52,7 @@ pub(super) enum RangeJob {
 pub(crate) struct LeftoverChecks {
     /// Whether a closure migrates. It cannot report that data is left.
     pub(crate) has_closure: bool,
-    pub(crate) answers: Vec<oneshot::Receiver<Result<(), String>>>,
+    pub(crate) answers: Vec<oneshot::Receiver<Result<(), Cause>>>,
 }
 
 /// How the program has set a handler.

@@ -1,6 +1,6 @@
 //! Sets the handlers of ports and ranges (NEBLO paper §4.2, §4.3; design D8).
 
-use std::fmt::Display;
+use std::error::Error;
 
 use futures::FutureExt;
 use futures::channel::oneshot;
@@ -147,7 +147,8 @@ impl Handle {
     /// - **After an error or a panic,** the call is repeated with growing pauses. A migration is repeated until it succeeds, and a
     ///   regeneration five times. The new owner waits for five attempts, as long as data flows: in each minute, this node must send a message
     ///   or get an answer.
-    /// - **[`leave`](Self::leave)** ends with one more migration. If that finds data, it cannot send it, and `leave` fails.
+    /// - **[`leave`](Self::leave)** ends with one more migration. If that finds data, it cannot send it, and `leave` fails. The
+    ///   failure's `source` is the handler's error.
     ///
     /// Send through a handle [`without_anonymity`](Self::without_anonymity), because a node that leaves has no anonymous paths.
     ///
@@ -160,7 +161,7 @@ impl Handle {
     pub async fn handle_ranges<F, E>(&self, handler: F) -> Result<impl Future<Output = ()> + use<F, E>, Failure>
     where
         F: AsyncFn(RangeChange) -> Result<(), E>,
-        E: Display,
+        E: Into<Box<dyn Error + Send + Sync>>,
     {
         Ok(self.add_range_task(TaskKind::Async).await?.run(handler))
     }

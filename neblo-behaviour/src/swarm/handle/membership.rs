@@ -12,7 +12,7 @@ use libp2p_core::multiaddr::Protocol;
 use libp2p_identity::PeerId;
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::context::Contact;
-use neblo_protocol::interface::{Answer, Command, Failure, Token};
+use neblo_protocol::interface::{Answer, Cause, Command, Failure, Token};
 
 use super::{Handle, Request};
 use crate::swarm::callbacks::{LEFTOVER_CHECK_WITHIN, LeftoverChecks};
@@ -143,7 +143,7 @@ impl Handle {
         let LeftoverChecks { has_closure, answers } = self.wait_briefly(answer).await?;
         let checked = self.clock().timeout(2 * LEFTOVER_CHECK_WITHIN, try_join_all(answers)).await;
         let Ok(Ok(results)) = checked else {
-            return Err(Failure::DataLeftBehind("the future of its range handler or store does not run".to_owned()));
+            return Err(Failure::DataLeftBehind(Cause::new("the future of its range handler or store does not run")));
         };
         results.into_iter().try_for_each(|result| result.map_err(Failure::DataLeftBehind))?;
         // The node only sees whether the migration has ended. An async handler knows whether it had any data.

@@ -38,6 +38,9 @@ fn an_error_of_a_disk_keeps_that_of_the_system() {
     let error = Folder::open(file.join("node")).unwrap_err();
     assert_eq!(find_source::<io::Error>(&error).kind(), ErrorKind::NotADirectory);
     assert!(error.to_string().contains("node") && !error.is_retryable());
+    let _in_use = Folder::open(dir.path().join("node")).unwrap();
+    let error = Folder::open(dir.path().join("node")).unwrap_err();
+    find_source::<std::fs::TryLockError>(find_source::<io::Error>(&error));
     let error = SqliteBackend::open(&file).unwrap_err();
     assert!(error.to_string().ends_with(&find_source::<io::Error>(&error).to_string()));
 }

@@ -3,6 +3,7 @@
 mod overlay;
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::Arc;
 
 use futures::StreamExt;
@@ -61,7 +62,7 @@ async fn expect_values(node: &Node, addresses: &[OverlayAddr]) {
 
 fn read_cause(left: Result<(), Failure>) -> String {
     let Err(Failure::DataLeftBehind(cause)) = left else { panic!("leave says {left:?}") };
-    cause
+    cause.to_string()
 }
 
 #[test]
@@ -339,7 +340,9 @@ fn leave_fails_if_the_new_owner_does_not_take_the_values() {
         let leaver = start_with_store(&net, Some(&first)).await;
         put_values(&first, leaver.handle().address().await.unwrap()).await;
         first.handle().clear_handlers(PUT).await.unwrap();
-        assert_eq!(read_cause(leaver.handle().leave().await), Failure::NoReceiver.to_string());
+        let failure = leaver.handle().leave().await.unwrap_err();
+        assert_eq!(failure.source().and_then(|source| source.downcast_ref()), Some(&Failure::NoReceiver));
+        assert_eq!(read_cause(Err(failure)), Failure::NoReceiver.to_string());
         // The last node has nobody to give them to. Without any, it leaves in order.
         first.handle().leave().await.unwrap();
         let alone = start_with_store(&net, None).await;
