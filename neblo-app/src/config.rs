@@ -161,11 +161,11 @@ impl Default for Paths {
         let policy = neblo_behaviour::PathPolicy::hardened();
         Self {
             policy: Policy::Hardened,
-            p: policy.p,
-            ttl: policy.ttl,
-            timer: policy.timer.as_secs(),
-            second_path: policy.second_path,
-            search_anew: policy.search_anew.map_or(0, |after| after.as_secs()),
+            p: policy.p(),
+            ttl: policy.ttl(),
+            timer: policy.timer().as_secs(),
+            second_path: policy.second_path(),
+            search_anew: policy.search_anew().map_or(0, |after| after.as_secs()),
             // People expect that a link works again some seconds after a restart.
             return_within: 5,
             allow_weak: None,

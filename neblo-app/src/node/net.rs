@@ -135,12 +135,11 @@ fn configure_protocol(config: &Config) -> neblo_behaviour::Config {
     // The node claims these resources under the paper's policy.
     let cpu = std::thread::available_parallelism().ok().and_then(|cpu| u32::try_from(cpu.get()).ok());
     let bandwidth = config.limits.relayed_rate.bytes().map(|rate| u32::try_from(rate / 1024).unwrap_or(u32::MAX));
-    let mut protocol = neblo_behaviour::Config::default()
+    neblo_behaviour::Config::default()
         .with_path_policy(config.paths.policy())
         .with_batch_schedule(config.paths.describe_batches())
-        .with_resources(Resources::default().with_cpu(cpu).with_bandwidth(bandwidth));
-    protocol.max_streams = config.limits.relayed_streams;
-    protocol
+        .with_resources(Resources::default().with_cpu(cpu).with_bandwidth(bandwidth))
+        .with_max_streams(config.limits.relayed_streams)
 }
 
 /// Name of a path's purpose in JSON.

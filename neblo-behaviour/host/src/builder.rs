@@ -196,13 +196,13 @@ impl Builder {
     }
 
     /// Sets whether [`accept`](Self::accept) takes a code that may merge two open networks of the same name. Default: no.
-    pub fn allow_merge(mut self, is_allowed: bool) -> Self {
+    pub fn with_accepting_merge(mut self, is_allowed: bool) -> Self {
         self.consent.merge = is_allowed;
         self
     }
 
     /// Sets whether [`accept`](Self::accept) takes a code with the paper's path policy, which hides less. Default: no.
-    pub fn allow_paper_policy(mut self, is_allowed: bool) -> Self {
+    pub fn with_accepting_paper_policy(mut self, is_allowed: bool) -> Self {
         self.consent.paper_policy = is_allowed;
         self
     }
@@ -353,8 +353,8 @@ impl Builder {
         {
             self.storage.save_membership(&membership)?;
         }
-        self.protocol = membership.network.apply_to(self.protocol.clone());
-        self.protocol.circle = membership.circle.as_ref().map(|circle| circle.restore(&self.saved)).transpose()?;
+        let circle = membership.circle.as_ref().map(|circle| circle.restore(&self.saved)).transpose()?;
+        self.protocol = membership.network.apply_to(self.protocol.clone()).with_circle(circle);
         Ok(membership)
     }
 }

@@ -52,10 +52,10 @@ pub enum Error {
     /// The code's pass is forged.
     #[error("the code is complete, but its signatures are wrong")]
     WrongSignatures,
-    /// The code needs [`Builder::allow_paper_policy`](crate::Builder::allow_paper_policy).
+    /// The code needs [`Builder::with_accepting_paper_policy`](crate::Builder::with_accepting_paper_policy).
     #[error("the network uses the paper's path policy, which reveals more about who searches and publishes")]
     PaperPolicy,
-    /// The code needs [`Builder::allow_merge`](crate::Builder::allow_merge).
+    /// The code needs [`Builder::with_accepting_merge`](crate::Builder::with_accepting_merge).
     #[error("this node knows nobody in the code; if it is for another network of the same name, both become one")]
     MayMerge,
     /// The saved pass cannot be read.

@@ -485,7 +485,7 @@ impl Simulation {
 
     /// Returns the settings and keys of a new node.
     fn config_and_keys(&self, peer: u32, config: Config) -> (Config, Box<StandInKeys>) {
-        let join_cost = if self.requires_proofs { config.join_cost } else { 0 };
+        let join_cost = if self.requires_proofs { config.join_cost() } else { 0 };
         let keys = StandInKeys::with_proofs(peer, self.finds_proofs.clone());
         (config.with_join_cost(join_cost), Box::new(keys))
     }

@@ -254,7 +254,7 @@ impl Nodes {
         self.count_multicast();
         let mut hour = std::mem::take(&mut self.hour);
         self.shared.borrow_mut().hour_ends(&mut hour);
-        let paper = self.scenario.config.path_policy.is_paper();
+        let paper = self.scenario.config.path_policy().is_paper();
         for peer in self.there() {
             let node = self.sim.node(peer);
             hour.present += 1;

@@ -99,7 +99,7 @@ impl ListenOptions {
     /// Sets the most connections at once. Default: 200. The least is one. Further callers are refused at once.
     ///
     /// Hosts relay 200 connections in any network. Other relays may be full sooner: see
-    /// [`Config::max_streams_per_neighbour`](crate::Config::max_streams_per_neighbour).
+    /// [`Config::with_max_streams_per_neighbour`](crate::Config::with_max_streams_per_neighbour).
     #[must_use]
     pub fn with_max_connections(self, max_connections: u16) -> Self {
         Self { max_connections: max_connections.max(1), ..self }

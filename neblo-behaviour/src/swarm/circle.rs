@@ -14,7 +14,7 @@
 //!
 //! let chain = circle::accept(&friend, &Invite::from_bytes(&bytes).unwrap()).unwrap();
 //! let config = Config::default().with_network("photos/a long random secret").with_circle(Circle::new(chain, Vec::new()));
-//! # assert!(config.circle.is_some());
+//! # assert!(config.circle().is_some());
 //! ```
 //!
 //! Each node keeps its chain, and the bytes of [`Event::CircleMemory`](super::Event::CircleMemory), for its next start.

@@ -25,7 +25,7 @@ impl QuicWindows {
     /// Returns the windows for a node with this configuration.
     pub fn of(config: &Config) -> Self {
         // Each side may leave this many data streams paused. Two more windows remain for frames.
-        let streams = config.max_streams_per_neighbour.min(MAX_PAUSED).saturating_add(1).saturating_mul(2);
+        let streams = config.max_streams_per_neighbour().min(MAX_PAUSED).saturating_add(1).saturating_mul(2);
         let streams = u32::try_from(streams).unwrap_or(u32::MAX);
         Self { stream: STREAM, connection: STREAM.saturating_mul(streams) }
     }

@@ -69,8 +69,8 @@ impl Testnet {
 
     async fn found_circle<T>(&self, start: Start<T>) -> Member<T> {
         let (machine, mut network) = (self.add_machine(), Network::new(NAME));
-        network.join_cost = machine.config().join_cost;
-        network.subgroup_size = u8::try_from(machine.config().subgroup_size).unwrap_or(u8::MAX);
+        network.join_cost = machine.config().join_cost();
+        network.subgroup_size = u8::try_from(machine.config().subgroup_size()).unwrap_or(u8::MAX);
         let builder = machine.host_builder().found_as(network, NAME).expect("a new machine can found a circle");
         let (host, own) = start_and_join(&start, builder).await;
         Member { machine, start, host, own }

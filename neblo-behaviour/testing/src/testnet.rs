@@ -53,8 +53,8 @@ struct Inner {
 /// # Settings and machines
 impl Testnet {
     pub(crate) fn new(seed: u64, time: Time) -> Self {
-        let (start, mut config) = (Instant::now(), Config::default().with_join_cost(0));
-        config.max_streams_per_neighbour = MAX_STREAMS_PER_NEIGHBOUR;
+        let start = Instant::now();
+        let config = Config::default().with_join_cost(0).with_max_streams_per_neighbour(MAX_STREAMS_PER_NEIGHBOUR);
         let clock = MachineClock::new(tokio::runtime::Handle::current(), time, start);
         Self(Rc::new(Inner {
             seed,
@@ -231,7 +231,7 @@ impl Testnet {
     /// Waits until these nodes form one ring, and each is in a subgroup if the network has those.
     pub(crate) async fn wait_until_joined(&self, nodes: &[&Handle]) {
         let (successors, has_subgroups) =
-            (nodes.len().saturating_sub(1).min(SUCCESSORS), self.0.config.borrow().subgroups);
+            (nodes.len().saturating_sub(1).min(SUCCESSORS), self.0.config.borrow().subgroups());
         for node in nodes {
             let is_joined = async || {
                 let status = node.status().await.expect("a new node runs");

@@ -22,7 +22,9 @@ pub(super) fn accept(data_dir: &Path, pasted: &Pasted, same_network: bool, out: 
     };
     let builder = prepare_to_accept(data_dir, network, secret, &super::background::choose_randomness(data_dir))?;
     let accepted = match pasted {
-        Pasted::Invitation(code) => builder.allow_paper_policy(true).allow_merge(same_network).accept(code),
+        Pasted::Invitation(code) => {
+            builder.with_accepting_paper_policy(true).with_accepting_merge(same_network).accept(code)
+        }
         Pasted::Addresses(message) => builder.accept_addresses(message),
         Pasted::Recovery(text) => builder.recover(text),
     };

@@ -19,12 +19,8 @@ use crate::{code::JoinCode, error::Error, host::Host};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InviteOptions {
-    /// A note that stays on this node.
-    pub name: Option<String>,
-    /// Number of people that it counts for, and of computers that it lets in. Only the founder may set it. Default: one.
-    ///
-    /// With 0, it lets in one computer, which counts as the inviter's own. Use that for your second computer or program, or you would pass for two people.
-    /// The codes of other members always count so.
+    name: Option<String>,
+    /// The value of [`with_people`](Self::with_people).
     pub people: Option<u8>,
 }
 
@@ -35,7 +31,10 @@ impl InviteOptions {
         Self { name, ..self }
     }
 
-    /// Sets the number of [people](Self::people) that the code counts for.
+    /// Sets the number of people that it counts for, and of computers that it lets in. Only the founder may set it. Default: one.
+    ///
+    /// With 0, it lets in one computer, which counts as the inviter's own. Use that for your second computer or program, or you would pass for two people.
+    /// The codes of other members always count so.
     #[must_use]
     pub fn with_people(self, people: Option<u8>) -> Self {
         Self { people, ..self }
@@ -58,7 +57,7 @@ pub struct Invitation {
 pub struct IssuedCode {
     /// Its number, from 1.
     pub number: usize,
-    /// See [`InviteOptions::name`].
+    /// See [`InviteOptions::with_name`].
     pub name: Option<String>,
     /// Number of people that it counts for.
     pub people: u8,
@@ -115,7 +114,7 @@ pub struct CircleStatus {
 impl Host {
     /// Makes a code with which others join. In a circle, it signs the code. It blocks until the storage has saved it.
     ///
-    /// In a circle, this node [closes](Self::close_code) the code once its [people](InviteOptions::people) are in, or after two weeks. By
+    /// In a circle, this node [closes](Self::close_code) the code once its [people](InviteOptions::with_people) are in, or after two weeks. By
     /// default, a code therefore lets in one computer. If the node is off then, it closes the code when it joins again.
     ///
     /// # Errors

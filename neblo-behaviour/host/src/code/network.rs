@@ -53,10 +53,11 @@ impl Network {
     }
 
     /// Puts these settings into those of the protocol.
-    pub fn apply_to(&self, mut protocol: Config) -> Config {
-        protocol.path_policy.mechanism = if self.has_paper_policy { Mechanism::Paper } else { Mechanism::Hardened };
+    pub fn apply_to(&self, protocol: Config) -> Config {
+        let mechanism = if self.has_paper_policy { Mechanism::Paper } else { Mechanism::Hardened };
+        let policy = protocol.path_policy().with_mechanism(mechanism);
         let protocol = protocol.with_network(self.write_full_name()).with_join_cost(self.join_cost);
-        protocol.with_subgroup_size(self.subgroup_size.into())
+        protocol.with_subgroup_size(self.subgroup_size.into()).with_path_policy(policy)
     }
 }
 

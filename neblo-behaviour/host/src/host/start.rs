@@ -89,9 +89,10 @@ pub(crate) fn build_parts(builder: &mut Builder) -> Result<Parts, Error> {
         builder.monitor = NetworkMonitor::start(builder.interface.clone(), needs_vpn, builder.clock.clone());
     }
     // The default fits libp2p's transports.
-    if builder.uses_sockets && builder.protocol.max_streams_per_neighbour == Config::default().max_streams_per_neighbour
+    if builder.uses_sockets
+        && builder.protocol.max_streams_per_neighbour() == Config::default().max_streams_per_neighbour()
     {
-        builder.protocol.max_streams_per_neighbour = MAX_STREAMS_PER_NEIGHBOUR;
+        builder.protocol = builder.protocol.clone().with_max_streams_per_neighbour(MAX_STREAMS_PER_NEIGHBOUR);
     }
     let own = builder.transport.take().map(parking_lot::Mutex::into_inner);
     let (own_transport, own_config) = own.map(|own| (own.transport, own.config)).unzip();

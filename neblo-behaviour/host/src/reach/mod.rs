@@ -143,7 +143,7 @@ impl AddressManager {
     pub(crate) fn new(builder: &Builder, membership: &Membership) -> Self {
         let clock = &builder.clock;
         let meet = |hosts: &Vec<Multiaddr>| {
-            Meeting::new(&builder.protocol.network, [&hosts[..], &builder.saved.ipfs_hosts].concat(), clock.clone())
+            Meeting::new(builder.protocol.network(), [&hosts[..], &builder.saved.ipfs_hosts].concat(), clock.clone())
         };
         let mut facts = Facts::default();
         facts.network = builder.monitor.snapshot();

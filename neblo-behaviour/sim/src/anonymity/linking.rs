@@ -118,7 +118,7 @@ fn config(n: u32) -> Config {
 
 /// Time after which every path with a random start has opened.
 fn all_begun(config: &Config) -> Duration {
-    config.path_policy.search_anew.unwrap_or_default() * 2 + SETTLE
+    config.path_policy().search_anew().unwrap_or_default() * 2 + SETTLE
 }
 
 /// Lets `n` nodes join one subgroup, `between` apart, and counts which paths the leader can match.

@@ -67,7 +67,7 @@ impl Setting {
     /// The `paper()` mechanism with this many members and without repair.
     pub fn paper(members: u32, ttl: Ttl) -> Self {
         let policy = PathPolicy::paper();
-        let (p, mechanism) = (policy.p, policy.mechanism);
+        let (p, mechanism) = (policy.p(), policy.mechanism());
         Self { mechanism, members, p, ttl, restoration: false }
     }
 
@@ -225,7 +225,7 @@ impl Subgroup {
             Ttl::Sticky(_, stays) => 1.0 - f64::from(stays) / 100.0,
             Ttl::Fixed(_) | Ttl::Between(..) => 1.0,
         };
-        let config = PaperConfig { p, ttl, falls, timer: PathPolicy::paper().timer, restoration };
+        let config = PaperConfig { p, ttl, falls, timer: PathPolicy::paper().timer(), restoration };
         Member::Paper(Box::new(Paper::new(config, peer)))
     }
 

@@ -10,7 +10,7 @@ const MOST_HOPS: usize = 256;
 impl Nodes {
     /// The peers behind the owner of a path, up to the leader. `None` if one is missing or does not know the next.
     pub(super) fn path(&self, owner: u32, purpose: Purpose) -> Option<Vec<u32>> {
-        match self.scenario.config.path_policy.is_paper() {
+        match self.scenario.config.path_policy().is_paper() {
             true if purpose == Purpose::Publishing => self.paper_path(owner),
             true => None,
             false => self.hardened_path(owner, purpose),
@@ -53,7 +53,7 @@ impl Nodes {
 
     /// Other peers' paths through a peer, each with whether it ends there.
     pub(super) fn paths_through(&self, peer: u32) -> Vec<((u32, Purpose), bool)> {
-        let mut found = match self.scenario.config.path_policy.is_paper() {
+        let mut found = match self.scenario.config.path_policy().is_paper() {
             true => self.there().map(|owner| (owner, Purpose::Publishing)).collect(),
             false => self.hardened_owners(peer),
         };

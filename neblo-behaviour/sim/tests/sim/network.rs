@@ -80,7 +80,7 @@ pub(crate) fn start_ready_network(seed: u64, n: usize, size: usize) -> Simulatio
 }
 
 pub(crate) fn start_ready_network_with(seed: u64, n: usize, config: Config) -> Simulation {
-    let policy = config.path_policy.with_search_anew(None);
+    let policy = config.path_policy().with_search_anew(None);
     start_young_network(seed, n, config.with_path_policy(policy))
 }
 

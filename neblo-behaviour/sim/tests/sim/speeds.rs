@@ -24,7 +24,7 @@ fn start(seed: u64, n: usize, claim: impl Fn(u32) -> Option<u32>) -> Simulation 
     sim.count_bytes(false);
     for peer in 0..n as u32 {
         let config = Config::default().with_resources(Resources::default().with_bandwidth(claim(peer)));
-        let policy = config.path_policy.with_search_anew(None);
+        let policy = config.path_policy().with_search_anew(None);
         sim.join(config.with_path_policy(policy), &[0][..usize::from(peer > 0)]);
         sim.run(Duration::from_millis(150));
     }

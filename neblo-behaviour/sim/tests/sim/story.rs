@@ -57,7 +57,7 @@ fn check(text: &str, story: &[&str], secrets: &[String]) {
 }
 
 fn live(log: &Log) {
-    let policy = Config::default().path_policy.with_search_anew(None);
+    let policy = Config::default().path_policy().with_search_anew(None);
     let config = Config::default().with_subgroup_size(8).with_path_policy(policy);
     let mut sim = Simulation::new(1_900, Conditions::default());
     for _ in 0..OTHERS {

@@ -218,7 +218,7 @@ impl Behaviour {
         let network = config.network_hash();
         let me = keypair.public().to_peer_id();
         let mut shared = Shared::new(&swarm);
-        shared.has_catalogue = !config.path_policy.is_paper();
+        shared.has_catalogue = !config.path_policy().is_paper();
         let shared = Arc::new(shared);
         let mut rng = StdRng::from_rng(&mut *shared.rng.lock());
         let greeting = Hello {
@@ -229,7 +229,7 @@ impl Behaviour {
             ..Hello::default()
         };
         // Circles have always renamed tickets, and the paper's paths have none.
-        let needs_link_tickets = config.circle.is_none() && config.subgroups && !config.path_policy.is_paper();
+        let needs_link_tickets = config.circle().is_none() && config.subgroups() && !config.path_policy().is_paper();
         let link_numbers = LinkNumbers::new(rng.next_u64());
         let directory = Arc::<DirectoryQueue>::default();
         let incoming = Arc::<IncomingQueues>::default();
@@ -239,15 +239,15 @@ impl Behaviour {
         let handle = Handle::new(sender, shared.clone(), directory.clone(), incoming.clone(), me, seed);
         let callbacks = Callbacks::new(handle.clone(), shared.clone());
         // Only subgroups have leaders.
-        let multicast = config.subgroups.then(|| Multicast::new(&network, &swarm.clock)).and_then(|multicast| {
+        let multicast = config.subgroups().then(|| Multicast::new(&network, &swarm.clock)).and_then(|multicast| {
             multicast.inspect_err(|error| tracing::error!(%error, "the leaders' multicast cannot be set up")).ok()
         });
         let streams = Streams::new(&config);
-        let idle_timeouts = IdleTimeouts::new(config.probe_after);
-        if config.subgroups {
+        let idle_timeouts = IdleTimeouts::new(config.probe_after());
+        if config.subgroups() {
             // Start the proof of work now, so that it is ready when the node has joined a ring.
             keys.find_join_proof(
-                &JoinCost::new(config.network.clone(), config.join_cost),
+                &JoinCost::new(config.network().to_owned(), config.join_cost()),
                 week_at(swarm.clock.unix_seconds()),
             );
         }

@@ -44,8 +44,8 @@ impl Streams {
             undecided: HashMap::new(),
             requesters: HashMap::new(),
             next: 0,
-            max: config.max_streams,
-            max_per_neighbour: config.max_streams_per_neighbour,
+            max: config.max_streams(),
+            max_per_neighbour: config.max_streams_per_neighbour(),
         }
     }
 

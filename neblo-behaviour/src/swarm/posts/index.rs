@@ -35,9 +35,9 @@ pub(crate) struct PostIndex {
 
 impl PostIndex {
     pub(crate) fn configure(&mut self, config: &Config) {
-        self.schedule = config.has_topics().then_some(config.batch_schedule);
-        if let Some(circle) = &config.circle {
-            let name = blake3::derive_key("neblo 1 circle of a withdrawal token", config.network.as_bytes());
+        self.schedule = config.has_topics().then_some(config.batch_schedule());
+        if let Some(circle) = config.circle() {
+            let name = blake3::derive_key("neblo 1 circle of a withdrawal token", config.network().as_bytes());
             self.circle_id = blake3::keyed_hash(&name, &circle.chain.founder).into();
         }
     }

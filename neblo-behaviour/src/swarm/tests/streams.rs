@@ -371,8 +371,7 @@ fn a_publisher_accepts_a_first_message_only_on_the_stream_whose_ticket_it_names(
 #[test]
 fn more_streams_than_a_neighbour_may_have_are_refused() {
     neblo_testing::run(async |net| {
-        let mut config = Config::default();
-        config.max_streams_per_neighbour = 32;
+        let config = Config::default().with_max_streams_per_neighbour(32);
         let mut nodes = vec![start(&net).await, start_with(&net, None, config, |swarm| swarm).await];
         let next = contact(&nodes[1]);
         let usual = std::mem::replace(&mut nodes[0].behaviour_mut().answer_within, Duration::from_secs(1));

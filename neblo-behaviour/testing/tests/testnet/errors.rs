@@ -56,23 +56,48 @@ fn a_damaged_text_is_worth_no_other_try_and_a_missing_peer_is() {
     assert!(io::Error::from(ErrorKind::ConnectionReset).is_retryable());
 }
 
-/// The lists have a line of traits for each public type, and one for each method.
+/// They have a line of traits for each public type, and one for each method and field.
+const PUBLIC_ITEMS: [&str; 4] = [
+    include_str!("../../../../.ci/public-api/neblo-behaviour.txt"),
+    include_str!("../../../../.ci/public-api/neblo-host.txt"),
+    include_str!("../../../../.ci/public-api/neblo-client.txt"),
+    include_str!("../../../../.ci/public-api/neblo-app.txt"),
+];
+
 #[test]
-fn each_public_error_has_the_method_and_each_option_its_setter() {
-    let lists = [
-        include_str!("../../../../.ci/public-api/neblo-behaviour.txt"),
-        include_str!("../../../../.ci/public-api/neblo-host.txt"),
-    ];
-    for list in lists {
+fn each_public_error_says_whether_to_try_again() {
+    for list in PUBLIC_ITEMS {
         for (traits, name) in list.lines().filter_map(|line| line.strip_prefix("impl ")?.split_once(" for ")) {
             let is_error = traits.split(", ").any(|name| name == "Error");
             assert!(!is_error || list.contains(&format!("fn {name}::is_retryable(")), "{name}");
         }
-        for line in list.lines().filter(|line| !line.starts_with("pub fn")) {
-            let Some((path, _)) = line.strip_prefix("pub ").and_then(|line| line.split_once(": ")) else { continue };
-            let Some((owner, field)) = path.rsplit_once("::") else { continue };
-            let is_option = ["Options", "Config", "Resources"].iter().any(|ending| owner.ends_with(ending));
-            assert!(!is_option || list.contains(&format!("fn {owner}::with_{field}(")), "{path}");
-        }
+    }
+}
+
+/// Returns the path of a field, or of a method that changes its value, if the line has one.
+fn find_setter(line: &str) -> Option<&str> {
+    match line.strip_prefix("pub fn ") {
+        Some(method) if method.ends_with("-> Self") => Some(method.split_once("(self")?.0),
+        Some(_) => None,
+        None => Some(line.strip_prefix("pub ")?.split_once(": ")?.0),
+    }
+}
+
+fn is_option(owner: &str) -> bool {
+    // The app's settings mirror `neblo.toml`.
+    let endings = ["Options", "Config", "Policy", "Resources", "Builder"];
+    !owner.starts_with("config::") && endings.iter().any(|ending| owner.ends_with(ending))
+}
+
+#[test]
+fn each_option_is_set_by_a_with_method() {
+    // Programs that follow the docs of 0.2.6 use these.
+    let promised = ["unlisted", "allow_running_without_vpn", "people"];
+    let setters = PUBLIC_ITEMS.into_iter().flat_map(str::lines).filter_map(find_setter);
+    let options: Vec<_> =
+        setters.filter_map(|path| path.rsplit_once("::")).filter(|(owner, _)| is_option(owner)).collect();
+    assert!(options.contains(&("Config", "with_network")), "the lists have another format");
+    for (owner, name) in options {
+        assert!(name.starts_with("with_") || promised.contains(&name), "{owner}::{name}");
     }
 }

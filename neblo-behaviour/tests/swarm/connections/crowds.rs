@@ -160,10 +160,7 @@ fn the_oldest_connections_wait_for_a_path_if_too_many_are_cut() {
 /// Dials until a relay is full, and checks the refusal. `choose_caller` gets the number of connections, and names the node that dials.
 fn assert_full_is_reported(node_count: usize, max_streams: usize, choose_caller: fn(usize) -> usize) {
     run(async |net| {
-        net.configure(|mut config| {
-            config.max_streams_per_neighbour = max_streams;
-            config
-        });
+        net.configure(|config| config.with_max_streams_per_neighbour(max_streams));
         let nodes = net.start_nodes(node_count).await;
         let listener = nodes[1].handle().listen("test").await.unwrap();
         let mut callers = Vec::new();

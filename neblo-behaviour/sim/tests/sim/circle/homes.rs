@@ -32,7 +32,7 @@ struct Homes {
 
 impl Homes {
     fn found(seed: u64, public: u32, lines: [u32; 14]) -> Self {
-        let policy = Config::default().path_policy.with_search_anew(None);
+        let policy = Config::default().path_policy().with_search_anew(None);
         let mut friends = Friends::found(seed, Config::default().with_path_policy(policy));
         friends.sim.model_idle_links(true);
         let mut homes = Self { friends, public, lines };
@@ -69,7 +69,8 @@ impl Homes {
     }
 
     fn state_speed(&mut self, peer: u32) {
-        self.friends.config.resources = Resources::default().with_bandwidth(Some(round(self.lines[peer as usize])));
+        let resources = Resources::default().with_bandwidth(Some(round(self.lines[peer as usize])));
+        self.friends.config = self.friends.config.clone().with_resources(resources);
     }
 
     fn set_address(&mut self, peer: u32) {

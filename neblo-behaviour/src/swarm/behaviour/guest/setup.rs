@@ -43,10 +43,10 @@ pub(in crate::swarm::behaviour) fn shorten_peer_id(peer: PeerId) -> [u8; 8] {
 
 impl Setup {
     pub(super) fn new(keypair: &Keypair, config: &Config) -> Self {
-        let signs = config.subgroups || config.circle.is_some();
+        let signs = config.subgroups() || config.circle().is_some();
         let mut setup = Self {
             fault: None,
-            marker: config.circle.as_ref().and_then(|_| PeerId::from_bytes(CIRCLE_MARKER).ok()),
+            marker: config.circle().and_then(|_| PeerId::from_bytes(CIRCLE_MARKER).ok()),
             short_id: shorten_peer_id(keypair.public().to_peer_id()),
             identity: Identity::Unconfirmed,
             has_warned: false,

@@ -51,9 +51,7 @@ struct Watched {
 
 impl Watched {
     fn gather(seed: u64, people: u32, evening: Evening, path_life: Option<Duration>) -> Self {
-        let mut policy = Config::default().path_policy;
-        // `with_search_anew` allows no less than a minute.
-        policy.search_anew = path_life;
+        let policy = Config::default().path_policy().with_unchecked_search_anew(path_life);
         let mut friends = Friends::found(seed, Config::default().with_path_policy(policy));
         friends.sim.model_idle_links(true);
         let counts = Rc::<RefCell<Counts>>::default();
@@ -65,7 +63,8 @@ impl Watched {
         });
         for peer in 1..people {
             if evening == Evening::Homes {
-                friends.config.resources = Resources::default().with_bandwidth(Some(round(LINES[peer as usize])));
+                let resources = Resources::default().with_bandwidth(Some(round(LINES[peer as usize])));
+                friends.config = friends.config.clone().with_resources(resources);
                 let blocked = SYMMETRIC.into_iter().filter(|_| peer >= 3 && peer % 2 == 1);
                 blocked.for_each(|other| friends.sim.block_direct(peer, other, true));
             }
