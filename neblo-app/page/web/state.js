@@ -94,8 +94,8 @@ export async function keepPolling() {
 
 /** The other computers: how many are here, how many other people they belong to, and the seconds since each absent one left. */
 export function countOthers() {
-  const { computers, subgroup, circle } = state.status;
-  const here = Math.max(0, (computers?.here ?? subgroup?.members ?? 1) - 1);
+  const { computers, subgroup, circle, ring } = state.status;
+  const here = Math.max(0, computers ? computers.here - 1 : Math.max((subgroup?.members ?? 1) - 1, ring?.successors ?? 0));
   return { here, people: circle ? Math.max(0, circle.people_here - 1) : here, away: computers?.away ?? [] };
 }
 

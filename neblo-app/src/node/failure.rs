@@ -44,8 +44,11 @@ pub(super) fn explain(what: &str, failure: &Failure) -> NodeProblem {
 /// Describes a failure to people who know nothing of subgroups and paths.
 pub(super) fn describe(failure: &Failure) -> String {
     match failure {
+        // It counts people, who may have more computers.
         Failure::TooWeak { members } => {
-            format!("only {members} of you are here; with fewer than 4, the others can tell what you do")
+            format!(
+                "too few of you are here: you count as {members}; with fewer than 4, the others can tell what you do"
+            )
         }
         Failure::ServerIsFirstRelay => "its keeper is also your first relay, and would learn who you are".to_owned(),
         Failure::CircleFull => "the circle is full: as many computers are online as it has room for".to_owned(),

@@ -20,7 +20,7 @@ const card = (title, mood, verdict, ...more) =>
   h('section.card', {}, h('h2', {}, title), h('p.verdict', { class: mood }, h('span.lamp', {}), h('strong', {}, verdict)), more);
 
 function hidingCard() {
-  const { privacy = 'too_few', anonymity_set: among, observers = [] } = state.status;
+  const { privacy = countOthers().people < HIDES_AMONG ? 'too_few' : 'no_relay', anonymity_set: among, observers = [] } = state.status;
   const { title, text } = words.hidden[privacy] ?? words.hidden.first_relay;
   const members = state.status.circle ? words.members.circle : words.members.open;
   const isGood = privacy === 'first_relay' && among >= ADVISED && !observers.some(it => it.knows_you);

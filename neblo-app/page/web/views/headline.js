@@ -36,9 +36,11 @@ function judge() {
   if (!status.ring) return { mood: 'busy', title: words.joining };
   if (here === 0 && away.length) return { mood: 'warn', title: words.allAway, text: words.lastLeft(formatDuration(away[0])) };
   if (here === 0) return { mood: 'warn', title: words.alone, text: words.aloneNext, action: inviting };
-  if (!status.ready && status.missing_consent) {
+  // A computer that has just come is not in the subgroup yet, so its person is not counted.
+  const counted = Math.min(here, (status.subgroup?.members ?? 1) - 1);
+  if (!status.ready && status.missing_consent && counted > 0) {
     const text = [words.fewNext, describeOngoing(status.missing_consent)];
-    return { mood: 'warn', title: people < here ? words.fewPeople(people + 1) : words.few(here), text, action: trustButton() };
+    return { mood: 'warn', title: people < counted ? words.fewPeople(people + 1) : words.few(counted), text, action: trustButton() };
   }
   if (!status.ready) return { mood: 'busy', title: words.preparing };
   if (status.keeping?.ending) return { mood: 'warn', title: words.connected, text: words.keeperEnding(status.keeping.ending), action: showCopies };

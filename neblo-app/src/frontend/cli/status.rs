@@ -329,13 +329,14 @@ fn describe_details(status: &api::Status) -> String {
     }
     match &status.subgroup {
         Some(group) => text.push_str(&format!(
-            "subgroup    {}, {} of {} members\n",
+            "subgroup    {}, {} of {} {}\n",
             group.id,
             match group.role {
                 Role::Leader => "leader",
                 Role::Member => "member",
             },
-            group.members
+            group.members,
+            if group.members == 1 { "member" } else { "members" }
         )),
         None => text.push_str("subgroup    none\n"),
     }
@@ -346,11 +347,7 @@ fn describe_details(status: &api::Status) -> String {
             text.push_str(&format!("paths       {state}: {}\n", names.join(", ")));
         }
     }
-    text.push_str(&format!(
-        "anonymity   among {} {others}{}\n",
-        status.anonymity_set,
-        if status.anonymity_set < 6 { " (weak)" } else { "" },
-    ));
+    text.push_str(&format!("anonymity   {}\n", describe_anonymity(status)));
     for line in
         status.observers.iter().map(|observer| describe_observer(observer, status)).chain([describe_trust(status)])
     {
@@ -375,7 +372,8 @@ fn describe_details(status: &api::Status) -> String {
     }
     text.push_str(&describe_decoder(status));
     text.extend(status.disk_trouble.as_deref().map(describe_disk_trouble));
-    if let Some(odds) = status.odds_of_exposure {
+    // One relay alone works with nobody, and the line on anonymity has named it.
+    if let Some(odds) = status.odds_of_exposure.filter(|_| status.anonymity_set > 1) {
         text.push_str(&describe_odds(odds, status.anonymity_set, others));
     }
     text.push_str(&describe_clock(status.clock_ahead));
@@ -394,6 +392,17 @@ fn describe_details(status: &api::Status) -> String {
         text.push_str(&format!("\ntrouble     {trouble}"));
     }
     text
+}
+
+/// Says among how many the first relay was drawn.
+fn describe_anonymity(status: &api::Status) -> String {
+    let (member, members) = name_members(status);
+    match status.anonymity_set {
+        0 => "none yet: the node has no relay".to_owned(),
+        1 => format!("none: one {member} carries all that you send"),
+        count @ ..6 => format!("among {count} {members} (weak)"),
+        count => format!("among {count} {members}"),
+    }
 }
 
 /// Describes the chance that colluders know your paths, if a tenth of the peers collude.
@@ -481,6 +490,15 @@ mod tests {
         let (machine, home) = ("/ip4/127.0.0.1/tcp/4001", "/ip4/192.168.1.2/tcp/4001");
         assert!(describe(&[machine]).contains("from this machine only"));
         assert!(describe(&[machine, home]).contains("home network"));
+    }
+
+    #[test]
+    fn nobody_hides_among_one_or_none() {
+        let describe = |anonymity_set| describe_anonymity(&api::Status { anonymity_set, ..Default::default() });
+        assert_eq!(describe(0), "none yet: the node has no relay");
+        assert_eq!(describe(1), "none: one node carries all that you send");
+        assert_eq!(describe(2), "among 2 nodes (weak)");
+        assert_eq!(describe(6), "among 6 nodes");
     }
 
     #[test]

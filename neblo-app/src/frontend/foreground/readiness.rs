@@ -162,7 +162,7 @@ pub(crate) fn explain_wait(status: &Status) -> Problem {
         // Computers that are on the ring, but not in the subgroup, are not counted yet.
         Some(_)
             if needed > 2
-                && status.subgroup.as_ref().is_none_or(|subgroup| subgroup.members >= needed)
+                && status.subgroup.as_ref().is_some_and(|subgroup| subgroup.members >= needed)
                 && status.circle.as_ref().is_some_and(|circle| (1..needed).contains(&circle.people_here)) =>
         {
             return explain_few_people(status.count_people().unwrap_or(1));
@@ -182,7 +182,26 @@ fn describe_trouble(status: &Status) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::frontend::api::Ring;
+    use crate::frontend::api::{Circle, Ring, Role, Subgroup};
+
+    #[test]
+    fn codes_get_the_blame_only_if_enough_computers_are_in_the_subgroup() {
+        let explain = |members: Option<usize>| {
+            let subgroup = members.map(|members| Subgroup {
+                id: String::new(),
+                role: Role::Member,
+                leader: None,
+                members,
+                candidate: None,
+            });
+            let ring = Some(Ring { successors: 3, ..Ring::default() });
+            let circle = Some(Circle { people_here: 1, ..Circle::default() });
+            explain_wait(&Status { ring, subgroup, circle, ..Status::default() }).message
+        };
+        assert_eq!(explain(None), "the node is still finding ways to the others");
+        assert_eq!(explain(Some(1)), "the node is still finding ways to the others");
+        assert!(explain(Some(4)).starts_with("the computers here count as one person"));
+    }
 
     #[test]
     fn each_reason_to_wait_has_its_own_next_step() {

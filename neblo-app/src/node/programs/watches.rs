@@ -40,14 +40,16 @@ impl Program {
 
 fn describe_state(state: State) -> Option<StateEvent> {
     let (event, people, computers) = match state {
-        State::Joining | State::LeadsAlone => ("joining", None, None),
         State::TooFewPeople { people, computers, .. } => ("too_few_people", Some(people), Some(computers)),
         State::CatchingUp => ("catching_up", None, None),
         State::Ready { people, .. } => ("ready", Some(people), None),
         State::CircleFull => ("circle_full", None, None),
         State::CodeRefused => ("code_refused", None, None),
         State::Removed => ("removed", None, None),
-        _ => return None,
+        // The stream ends with the node, and says why.
+        State::Left => return None,
+        // A program must not believe that the node is still ready. The message says what it lacks.
+        _ => ("joining", None, None),
     };
     Some(StateEvent { event, people, computers, message: state.to_string() })
 }

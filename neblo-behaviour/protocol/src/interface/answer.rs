@@ -50,7 +50,7 @@ pub enum Failure {
     Left,
     /// The subgroup is too small to hide this node.
     #[error(
-        "only {members} subgroup members, anonymity needs at least 4: wait for more peers, or allow weak anonymity, which lets the \
+        "those who are online count as {members} of the 4 people needed: wait for more, or allow weak anonymity, which lets the \
          others tell what you do; in a circle, all computers behind one of the founder's invitation codes count as one"
     )]
     TooWeak {
@@ -61,7 +61,7 @@ pub enum Failure {
     #[error("this node is not a member of a ring yet: subscribe first")]
     NotSubscribed,
     /// Too few subgroup members for any path.
-    #[error("only {members} subgroup members, too few for any path: wait for more peers")]
+    #[error("nobody else is online, and a path takes two nodes: wait for another")]
     TooFew {
         /// Current number of members.
         members: usize,
@@ -126,7 +126,7 @@ pub enum Failure {
     #[error("nobody who is online knows this post: check the token, and that it is for this circle")]
     UnknownPost,
     /// The call reads the catalogue, and a network with the paper's paths has none.
-    #[error("this needs the catalogue, which a network with the paper's path policy lacks: dial an address or a name")]
+    #[error("this needs the catalogue, which a network with the paper's path policy lacks: dial an address, or search")]
     NoCatalogue,
     /// The subgroup has members, but this node can connect to too few of them.
     #[error("too few relays to hide among ({relays} can be used): {obstacle}")]
@@ -159,6 +159,9 @@ pub enum Failure {
     /// The topic has had a message with the same id.
     #[error("the topic has had this message already")]
     AlreadyPublished,
+    /// The call needs anonymous paths, and this node joins no subgroup.
+    #[error("this needs anonymous paths, which a node with `with_subgroups(false)` lacks")]
+    NoSubgroups,
 }
 
 impl Failure {
@@ -210,7 +213,9 @@ impl Failure {
             Self::Refused | Self::Suppressed | Self::ServerIsFirstRelay | Self::CodeRefused | Self::Removed => {
                 (ErrorKind::PermissionDenied, false)
             }
-            Self::NoReceiver | Self::NoCircle | Self::NoCatalogue => (ErrorKind::Unsupported, false),
+            Self::NoReceiver | Self::NoCircle | Self::NoCatalogue | Self::NoSubgroups => {
+                (ErrorKind::Unsupported, false)
+            }
             Self::Invalid(_) => (ErrorKind::InvalidInput, false),
             Self::StreamRefused(Refusal::Protocol) | Self::ClocksDiffer => (ErrorKind::InvalidData, false),
             Self::AlreadySubscribed | Self::AlreadyPublished => (ErrorKind::AlreadyExists, false),

@@ -75,4 +75,10 @@ pub struct Details {
     /// Whether it still loads the catalogue or the posts, after it has met its leader.
     #[doc(hidden)]
     pub is_behind: bool,
+    /// Whether its settings keep it out of subgroups.
+    #[doc(hidden)]
+    pub is_ring_only: bool,
+    /// Whether the program has made it leave, and has not joined again.
+    #[doc(hidden)]
+    pub has_left: bool,
 }

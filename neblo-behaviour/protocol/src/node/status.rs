@@ -149,8 +149,9 @@ impl<P: Peer> Node<P> {
         let encode = |peers: &[P]| peers.iter().map(|peer| peer.to_bytes()).collect();
         let is_admitted = |peer: &&P| self.subgroups.people().admits(**peer);
         Details {
-            // Only the binding knows them.
+            // Only the binding knows these two.
             outdated_peers: Vec::new(),
+            has_left: false,
             possible_first_relays: self.paths.count_pool(),
             is_first_link_relayed: self.paths.is_first_link_relayed(),
             relayed_members: self.connectivity.list(Route::Relayed).count(),
@@ -178,6 +179,7 @@ impl<P: Peer> Node<P> {
             weak_posts: self.topics.count_weak_records(),
             exclusion: self.find_exclusion(),
             is_behind: self.catalogue.is_behind() || self.topics.is_behind(),
+            is_ring_only: !self.config.subgroups,
         }
     }
 

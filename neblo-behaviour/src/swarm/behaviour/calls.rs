@@ -91,6 +91,7 @@ impl Behaviour {
     /// Adds what only the binding knows.
     pub(super) fn complete_details(&self, details: &mut Details) {
         details.exclusion = self.guest.setup.find_likely_fault().or(details.exclusion.take());
+        details.has_left = self.guest.has_left;
         details.outdated_peers = self.handle.list_outdated_peers();
     }
 

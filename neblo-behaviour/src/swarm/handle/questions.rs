@@ -111,7 +111,11 @@ impl Handle {
             Ok(answer) => answer,
             Err(_) => Err(match last {
                 Some(failure) => failure,
-                None => self.explain_timeout(true).await,
+                None => match self.explain_timeout(true).await {
+                    // A question needs only the ring.
+                    Failure::NoSubgroups => Failure::TimedOut,
+                    missing => missing,
+                },
             }),
         }
     }

@@ -102,6 +102,7 @@ impl Handle {
     /// - [`TooWeak`](Failure::TooWeak), [`TooFew`](Failure::TooFew): the subgroup has too few members.
     /// - [`TooFewRelays`](Failure::TooFewRelays): this node can connect to too few of them. The call waits only if swarms lack room.
     /// - [`Invalid`](Failure::Invalid): the node cannot work in this swarm. The call does not wait then.
+    /// - [`NoSubgroups`](Failure::NoSubgroups): the node has only the ring. The call fails once the node has joined that.
     /// - [`LeadsAlone`](Failure::LeadsAlone): this node is a leader, and no other subgroup is large enough to hide it.
     /// - [`CircleFull`](Failure::CircleFull): the circle has no room for this computer.
     /// - [`CodeRefused`](Failure::CodeRefused), [`Removed`](Failure::Removed): this node needs a new code. The call does not wait then.
@@ -169,6 +170,9 @@ fn find_missing_for(status: &Status, details: &Details, allow_weak: bool) -> Opt
     }
     if status.address.is_none() {
         return Some(Failure::NotSubscribed);
+    }
+    if details.is_ring_only {
+        return Some(Failure::NoSubgroups);
     }
     match details.relay_shortage {
         Some(Failure::TooFewRelays { relays: 1.., .. }) if allow_weak => {}

@@ -55,6 +55,10 @@ pub enum State {
         /// The change that the program must make.
         reason: &'static str,
     },
+    /// It has joined the ring, and [wants no subgroup](crate::Config::with_subgroups). It can send and ask, but not listen, search or dial.
+    RingOnly,
+    /// The program has made it [leave](super::Handle::leave). It may join again.
+    Left,
 }
 
 impl State {
@@ -65,7 +69,9 @@ impl State {
             Some(Failure::CodeRefused) => Self::CodeRefused,
             Some(Failure::CircleFull) => Self::CircleFull,
             Some(Failure::Invalid(reason)) => Self::Misconfigured { reason },
+            _ if details.has_left => Self::Left,
             _ if has_just_woken => Self::CatchingUp,
+            Some(Failure::NoSubgroups) => Self::RingOnly,
             Some(Failure::TooFewRelays { relays, obstacle, .. }) => Self::TooFewRelays { relays, obstacle },
             Some(Failure::LeadsAlone) if status.leaders > 1 => Self::LeadsAlone,
             // While subgroups merge, the counts may be enough before the paths are.
@@ -85,7 +91,10 @@ impl State {
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Joining => f.write_str("joining: it looks for members who are online, and for paths through them"),
+            Self::Joining => f.write_str("joining: it has yet to find members who are online, or paths through them"),
+            Self::TooFewPeople { computers: 1, is_circle: false, .. } => {
+                f.write_str("too few nodes: nobody else is online")
+            }
             Self::TooFewPeople { people, is_circle: false, .. } => {
                 write!(f, "too few nodes: {people} online, and hiding takes 4")
             }
@@ -109,6 +118,10 @@ impl fmt::Display for State {
                 write!(f, "too few relays to hide among ({relays} can be used): {obstacle}")
             }
             Self::Misconfigured { reason } => write!(f, "misconfigured: {reason}"),
+            Self::RingOnly => {
+                f.write_str("on the ring: it sends messages, and has no subgroup for anonymous connections")
+            }
+            Self::Left => f.write_str("it has left the network"),
         }
     }
 }
@@ -153,6 +166,38 @@ mod tests {
         if let Some(Failure::TooWeak { members }) = find_missing(status, details, allow_weak) {
             assert!((1..4).contains(&members));
         }
+    }
+
+    /// Describes a member of a circle whose paths are ready.
+    fn describe(people: usize, computers: usize, allow_weak: bool) -> String {
+        let status = Status {
+            address: Some(OverlayAddr(1)),
+            members: computers,
+            anonymity_set: people,
+            ready: people >= AnonymitySet::LEAST,
+            paths_ready: vec![Purpose::Publishing],
+            ..Status::default()
+        };
+        let mut details = Details::default();
+        details.people = Some(people);
+        details.computers = Some(computers);
+        State::derive(&status, &details, allow_weak, false).to_string()
+    }
+
+    #[test]
+    fn one_to_five_computers_read_who_is_missing() {
+        for allow_weak in [false, true] {
+            assert_eq!(describe(1, 1, allow_weak), "too few people: nobody else is online");
+            assert_eq!(describe(4, 4, allow_weak), "ready, with 4 online");
+            assert_eq!(describe(4, 5, allow_weak), "ready, with 4 online");
+        }
+        assert_eq!(describe(3, 3, false), "too few people: 3 are online, and hiding takes 4");
+        assert!(describe(1, 2, false).starts_with("too few people: 2 computers are online, but they count as 1 of"));
+        assert!(describe(3, 5, false).starts_with("too few people: 5 computers are online, but they count as 3 of"));
+        assert_eq!(
+            describe(3, 5, true),
+            "ready, but not hidden: those who are online count as 3 of the 4 people needed"
+        );
     }
 
     #[test]

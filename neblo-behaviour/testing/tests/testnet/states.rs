@@ -244,3 +244,22 @@ fn a_watcher_wakes_for_members_and_sleeps_but_not_while_nothing_changes() {
         assert_eq!(watcher.wait_for(|_| false).await, Err(neblo_behaviour::Failure::Closed));
     });
 }
+
+#[test]
+fn a_node_without_subgroups_says_so_and_one_that_has_left_is_not_joining() {
+    run(async |net| {
+        net.configure(|config| config.with_subgroups(false));
+        let nodes = net.start_nodes(2).await;
+        let node = nodes[1].handle();
+        assert_eq!(node.states().next().await, Some(State::RingOnly));
+        let began = net.elapsed();
+        assert_eq!(node.listen("shop").await.err(), Some(Failure::NoSubgroups));
+        assert_eq!(node.search("shop", "").await, Err(Failure::NoSubgroups));
+        assert!(net.elapsed() - began < SECOND);
+
+        node.leave().await.unwrap();
+        wait_for_state(node, |state| state == State::Left).await;
+        node.subscribe(vec![nodes[0].address()]).await.unwrap();
+        wait_for_state(node, |state| state == State::RingOnly).await;
+    });
+}

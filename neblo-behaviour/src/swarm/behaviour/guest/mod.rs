@@ -63,7 +63,7 @@ pub(super) struct Guest {
     /// When the last of those is due. One that is still in use then waits for a later review.
     next_close: Time,
     /// Whether the node has left its network. It then keeps no connection alive.
-    has_left: bool,
+    pub(super) has_left: bool,
     next_review: Time,
 }
 
@@ -173,6 +173,7 @@ impl Behaviour {
         if std::mem::replace(&mut self.guest.has_left, has_left) == has_left {
             return;
         }
+        self.watchers.is_stale = true;
         let mut peers: Vec<PeerId> = self.peers.keys().copied().collect();
         peers.sort_unstable();
         for peer in peers {
