@@ -40,8 +40,6 @@ async fn start_node() -> Result<Node> {
         }
     };
     let neblo = swarm.behaviour().handle();
-    // Its leader then cannot tell when it searches.
-    neblo.catalogue("files")?;
     Ok(Node { neblo, address, swarm: tokio::spawn(swarm.for_each(async |_event| ())) })
 }
 

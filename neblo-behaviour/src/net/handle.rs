@@ -99,7 +99,7 @@ impl Handle {
     /// member that somebody runs the program, and how many do. A listed address may be this node's own, a stranger's, or that of a
     /// listener that has been off for up to two weeks. So dial it to find out.
     ///
-    /// The node keeps the [catalogue](Self::catalogue) from now on. While that is partial, listeners may be missing.
+    /// While the [catalogue](Self::catalogue) is partial, listeners may be missing.
     ///
     /// # Errors
     ///

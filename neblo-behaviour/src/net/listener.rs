@@ -190,7 +190,8 @@ impl Listener {
     ///
     /// - [`StillListed`](Failure::StillListed): no leader has confirmed it before the handle's deadline. The node goes on trying while it
     ///   runs, and [`shutdown`](Handle::shutdown) waits for that.
-    /// - All failures of [`Handle::ready`], if the listener [pauses](Pause) until the deadline. It stays listed then.
+    /// - All failures of [`Handle::ready`], if the listener [pauses](Pause) until the deadline. A withdrawal among so few would name
+    ///   this node. So the node removes the row when the pause ends, if it still runs then.
     pub async fn withdraw(self) -> Result<(), Failure> {
         let Self { port, backlog, streams } = self;
         drop((backlog, streams));

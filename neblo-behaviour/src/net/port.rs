@@ -1,5 +1,7 @@
 //! The listener's end: it greets anonymous streams, and passes each to a new connection or to the one that it resumes.
 
+mod withdrawal;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
@@ -169,13 +171,6 @@ impl Port {
             // The port owns the sender.
             let _is_open = paused.changed().await;
         }
-    }
-
-    /// Removes the row. Only a node that serves it can, so this waits for the end of a pause.
-    pub(super) async fn withdraw(&self) -> Result<(), Failure> {
-        self.handle.wait_until_deadline(self.wait_until_reachable()).await?;
-        let offer = self.state.lock().offer.take().ok_or(Failure::Closed)?;
-        offer.withdraw().await
     }
 
     /// Pauses or goes on. Returns the streams to cut.

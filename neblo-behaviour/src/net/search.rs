@@ -110,8 +110,7 @@ impl Handle {
     /// The *catalogue* is the node's own copy of all that is listed. It holds about 100,000 rows, in 40 MB at most. Beyond that, it is
     /// *partial*, and publications may be missing here.
     ///
-    /// The leader sees when a member begins to load it. In a circle, every node does so as it joins. In an open network, a node
-    /// begins with its first search or watch. So call this when your program starts, even if you drop the stream.
+    /// Every node loads it as it joins, so nobody sees whether a program uses it.
     ///
     /// # Errors
     ///

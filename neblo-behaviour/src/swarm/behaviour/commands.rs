@@ -312,7 +312,8 @@ impl Behaviour {
             NodeEvent::ConnectionClaimed(peer) => return self.disown_connections(peer),
             NodeEvent::RangeChanged { range, epoch } => Event::RangeChanged { range, epoch },
             NodeEvent::SubgroupChanged { subgroup, leader, is_leader, members } => {
-                if self.loads_catalogue_at_once {
+                // If a search began the load, the leader could link it to the dial that follows.
+                if self.shared.has_catalogue {
                     self.handle.load_catalogue(&[]);
                 }
                 Event::SubgroupChanged { subgroup, leader, is_leader, members }

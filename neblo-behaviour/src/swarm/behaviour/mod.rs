@@ -134,8 +134,6 @@ pub struct Behaviour {
     greeting: Hello,
     /// Whether a peer's `Hello` must say that it renames tickets.
     needs_link_tickets: bool,
-    /// In a circle, every node loads the catalogue as it joins. The leader could otherwise link a first search to the dial that follows.
-    loads_catalogue_at_once: bool,
     link_numbers: LinkNumbers,
     /// Whether the swarm's owner lets NEBLO close connections.
     pub(super) closes_connections: bool,
@@ -265,7 +263,6 @@ impl Behaviour {
             names: ProtocolNames::new(&network),
             greeting,
             needs_link_tickets,
-            loads_catalogue_at_once: has_topics,
             link_numbers,
             closes_connections: swarm.closes_connections,
             guest,

@@ -24,7 +24,7 @@ pub(super) type RowFilter = Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>;
 impl Handle {
     /// Returns a live list of all publications in the network. It begins with those that the node has already.
     ///
-    /// The node keeps the catalogue from the first call on, or from its first search. It holds about 100,000
+    /// The node loads the catalogue as it joins a subgroup. That holds about 100,000
     /// publications, in 40 MB of payloads at most. If some are missing, its state is [`Partial`](CatalogueState::Partial).
     /// With the paper's paths, it stays empty and partial.
     pub(crate) fn follow_rows(&self) -> Catalogue {
@@ -73,6 +73,14 @@ impl Handle {
             }
         };
         among_any.wait_until_deadline(loading).await
+    }
+
+    /// Returns whether a leader may list a row with this key now. It asks nobody.
+    pub(crate) async fn may_be_listed(&self, key: [u8; 32]) -> Result<bool, Failure> {
+        self.wait_for_present_catalogue().await?;
+        let filter: RowFilter = Arc::new(move |row: &ShelfRow| row.key == key);
+        let (hits, state) = self.search_catalogue(&filter, Duration::ZERO).await;
+        Ok(!hits.is_empty() || state != CatalogueState::Whole)
     }
 
     /// Waits until the catalogue's first load has ended.

@@ -72,6 +72,18 @@ fn each_first_search_starts_the_catalogue_and_tells_no_leader() {
 }
 
 #[test]
+fn the_leader_of_an_open_network_does_not_see_a_first_search() {
+    run(async |net| {
+        let nodes = net.start_nodes(5).await;
+        let _listener = nodes[1].handle().offer("tests", "a lawyer").await.unwrap();
+        net.advance(10 * SECOND).await;
+        // A node that is cut off can tell nobody.
+        net.isolate(&nodes[2]);
+        assert_eq!(nodes[2].handle().search("tests", "lawyer").await.unwrap().len(), 1);
+    });
+}
+
+#[test]
 fn a_search_fails_if_the_catalogue_never_arrives() {
     run(async |net| {
         let node = net.start_unjoined_node().await;

@@ -1,6 +1,7 @@
 //! `Ok` from `withdraw` and `shutdown` means that the row is gone.
 
 use neblo_behaviour::internal::{Announcement, HandleExt, OfferState};
+use neblo_behaviour::net::ListenOptions;
 use neblo_testing::Member;
 
 use super::*;
@@ -89,15 +90,32 @@ fn the_row_of_an_earlier_run_goes_only_with_its_announcement() {
 }
 
 #[test]
-fn a_listener_that_pauses_is_not_withdrawn_and_says_so() {
+fn a_listener_that_pauses_is_withdrawn_once_enough_are_back() {
     run(async |net| {
-        let members = start_circle(&net).await;
+        let mut members = start_circle(&net).await;
         let listener = members[1].handle().offer("tests", "a mistake").await.unwrap();
         members[3].stop().await;
         members[4].stop().await;
         net.advance(MINUTE).await;
         assert_eq!(listener.withdraw().await, Err(Failure::TooWeak { members: 3 }));
         assert_eq!(members[2].handle().search("tests", "mistake").await.unwrap().len(), 1);
+        members[3].restart().await;
+        net.wait_until(async || members[2].handle().search("tests", "mistake").await.unwrap().is_empty()).await;
+    });
+}
+
+#[test]
+fn what_is_withdrawn_before_anybody_has_seen_it_never_appears() {
+    run(async |net| {
+        let mut members = net.start_circle(3).await;
+        let mut hits = members[2].handle().catalogue("tests").unwrap();
+        let options = ListenOptions::at_once().with_description("a mistake");
+        let listener =
+            members[1].handle().clone().with_deadline(5 * SECOND).listen_with("tests", options).await.unwrap();
+        assert_eq!(listener.withdraw().await, Err(Failure::TooWeak { members: 3 }));
+        members.push(net.add_member(&members[0]).await);
+        members[1].handle().ready().await.unwrap();
+        assert!(net.clock().timeout(30 * SECOND, hits.next()).await.is_err());
     });
 }
 
