@@ -13,7 +13,7 @@ pub enum Purpose {
     Searching,
     /// Carries this node's downloads.
     Downloading,
-    /// A second path for publishing, if the policy asks for one ([`PathPolicy::second_path`](crate::PathPolicy::second_path)).
+    /// A second path for publishing, if the policy asks for one ([`PathPolicy::with_second_path`](crate::PathPolicy::with_second_path)).
     PublishingAgain,
 }
 
@@ -237,7 +237,7 @@ pub struct Status {
     pub paths_ready: Vec<Purpose>,
     /// Purposes whose path is being set up.
     pub paths_building: Vec<Purpose>,
-    /// Purposes whose path starts on demand or at a random time ([`PathPolicy::search_anew`](crate::PathPolicy::search_anew)).
+    /// Purposes whose path starts on demand or at a random time ([`PathPolicy::with_search_anew`](crate::PathPolicy::with_search_anew)).
     pub paths_later: Vec<Purpose>,
     /// Number of path links that this node relays.
     pub relayed_paths: usize,

@@ -1,6 +1,6 @@
 //! Starts paths, and replaces working ones because the subgroup has grown or the path is old.
 //!
-//! Random times hide which paths share an owner ([`PathPolicy::search_anew`](crate::PathPolicy::search_anew)). The owner closes the
+//! Random times hide which paths share an owner ([`PathPolicy::with_search_anew`](crate::PathPolicy::with_search_anew)). The owner closes the
 //! old path only after the new one is ready, so no request waits.
 
 use std::time::Duration;
