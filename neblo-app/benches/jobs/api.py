@@ -57,10 +57,14 @@ class Api(SocketCaller):
     def __init__(self, data_dir: Path) -> None:
         self.path = str(data_dir / "neblo.sock")
 
+    def connect(self) -> socket.socket:
+        carrier = socket.socket(socket.AF_UNIX)
+        carrier.connect(self.path)
+        return carrier
+
     def send(self, route: str, body: object, **headers: str) -> tuple[socket.socket, HTTPResponse]:
         node = HTTPConnection("neblo")
-        node.sock = carrier = socket.socket(socket.AF_UNIX)
-        carrier.connect(self.path)
+        node.sock = carrier = self.connect()
         method, text = ("GET", None) if body is None else ("POST", json.dumps(body))
         node.request(method, f"/v1/{route}", text, {"content-type": "application/json", **headers})
         response = node.getresponse()
@@ -140,3 +144,16 @@ class Api(SocketCaller):
 
     def close(self) -> None:
         self.call("close", self.connection)
+
+
+class EmptyApi(Api):
+    """Has no node. Its answer lies ready, so a call takes only Python's own time."""
+
+    def __init__(self) -> None:
+        self.far_end = socket.socket(socket.AF_UNIX)
+
+    def connect(self) -> socket.socket:
+        self.far_end.close()
+        carrier, self.far_end = socket.socketpair()
+        self.far_end.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+        return carrier

@@ -1,15 +1,18 @@
 """Starts a caller for each interface. All take the same verbs, as far as they offer a job."""
 
+import shutil
 import socket
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from api import HITS, Api
+from api import HITS, Api, EmptyApi
+from callers import Caller, PageCaller
 from circle import Circle, Member
 from drivers import Driver, start_driver
 from processes import Member as ClientMember
@@ -20,6 +23,7 @@ CLIENTS = ("Rust", "Python", "JavaScript")
 EMBEDDED = ("Files", "framework")
 INTERFACES = ("command", "proxy", "API", *CLIENTS, *EMBEDDED, "page")
 PEERS = ("exiftool", "vips", "direct")
+EMPTY_PROGRAM = shutil.which("true")
 PAGE_DRIVER = Path(__file__).parents[2] / "page/browser-test/driver.js"
 
 
@@ -81,35 +85,29 @@ class Proxy(Command):
         return ["--proxy", self.url.geturl(), f"http://{self.host}/"]
 
 
-@dataclass
-class Caller:
-    interface: str
-    driver: Driver | SocketCaller
-    # The processes whose memory counts.
-    process_ids: list[int]
-
-    def run(self, verb: str, **fields: object) -> Any:
-        return self.driver.run(verb, **fields)
+def start_empty_program() -> None:
+    subprocess.run([EMPTY_PROGRAM], input="", capture_output=True, text=True, check=True)
 
 
 @contextmanager
 def start_caller(interface: str, circle: Circle) -> Iterator[Caller]:
-    """The other tools get the command for their preparations."""
+    """The other tools get the command for their preparations. A driver answers `count` without its node."""
     near = circle.near
+    node = near.process.pid
     if interface in EMBEDDED:
-        yield Caller(interface, circle.embedded, [circle.embedded.process.pid])
+        driver = circle.embedded
+        yield Caller(interface, driver, [driver.process.pid], partial(driver.attempt, "count"))
     elif interface in CLIENTS:
         with start_driver(interface.lower(), ClientMember(str(near.data_dir))) as driver:
             driver.run("list_posts", name="start")  # waits until it has loaded
-            yield Caller(interface, driver, [near.process.pid, driver.process.pid])
+            yield Caller(interface, driver, [node, driver.process.pid], partial(driver.attempt, "count"))
     elif interface == "page":
         with start("node", PAGE_DRIVER) as process:
-            driver = Driver(process)
-            driver.run("visit", text=near.run("open", "--print")[0]["address"])
-            yield Caller(interface, driver, [near.process.pid])
+            caller = PageCaller(Driver(process), [node])
+            caller.run("enter", text=near.run("open", "--print")[0]["address"])
+            yield caller
     elif interface == "API":
-        yield Caller(interface, Api(near.data_dir), [near.process.pid])
-    elif interface == "proxy":
-        yield Caller(interface, Proxy(near), [near.process.pid])
+        yield Caller(interface, Api(near.data_dir), [node], EmptyApi().status)
     else:
-        yield Caller(interface, Command(near), [] if interface in PEERS else [near.process.pid])
+        command = Proxy(near) if interface == "proxy" else Command(near)
+        yield Caller(interface, command, [] if interface in PEERS else [node], start_empty_program)

@@ -18,7 +18,7 @@ from trial import Job, Scene, Trial, read_memory, read_processor_seconds
 Run = Callable[[Trial], None]
 
 JOBS: list[Job] = []
-SAMPLES = 3
+SAMPLES = 5
 SHARING = ("command", "API", "Files", "page")
 PROGRAMS = ("API", *CLIENTS, "framework")
 STREAMING = ("command", "proxy", *PROGRAMS)
@@ -49,7 +49,7 @@ def time_publishing(trial: Trial, *batches: list[Path]) -> str:
     # A file of each batch, and both ends of a large one.
     for path in [paths[end] for paths in batches for end in (0, -1)]:
         hit = find_hit(trial, path)
-        assert hit["size"] == sum(file.stat().st_size for file in list_files(path))
+        assert hit["size"] == sum(file.stat().st_size for file in list_files(path)), hit["size"]
     return hit["link"]
 
 
@@ -67,18 +67,16 @@ def time_getting(trial: Trial, paths: list[Path], samples: int = 1) -> None:
             assert filecmp.cmp(source, copy, shallow=False)
 
 
-def publish_untimed(trial: Trial, count: int) -> list[Path]:
-    paths = trial.inputs.write_files(count)
-    publisher = trial.caller if trial.caller.interface in EMBEDDED else Command(trial.circle.near)
-    publisher.run("publish", paths=list(map(str, paths)))
-    find_hit(trial, paths[-1])
-    return paths
-
-
 def publish_others(trial: Trial) -> list[Path]:
     """Makes sure that the caller has as many publications as the job's size."""
     if (missing := trial.size - len(trial.circle.published)) > 0:
-        trial.circle.published += publish_untimed(trial, missing)
+        paths = trial.inputs.write_files(missing)
+        publisher = trial.caller if trial.caller.interface in EMBEDDED else Command(trial.circle.near)
+        publisher.run("publish", paths=list(map(str, paths)))
+        find_hit(trial, paths[-1])
+        trial.circle.published += paths
+        if trial.caller.interface == "page":
+            trial.caller.run("load")  # it would show them only after some seconds
     return trial.circle.published
 
 
@@ -87,12 +85,21 @@ def get_many(trial: Trial) -> None:
     time_getting(trial, trial.inputs.write_files(trial.size))
 
 
-# The page makes one album of many files.
 @job("publish separate files", 200, "files", Scene.MANY, "command", "API", "Files")
+@job("publish a few", 10, "files", Scene.MANY, *SHARING)
 def publish_many(trial: Trial) -> None:
     paths = trial.inputs.write_files(trial.size)
     time_publishing(trial, paths)
     trial.circle.published += paths
+
+
+@job("open the page", 200, "others", Scene.MANY, "page")
+def open_page(trial: Trial) -> None:
+    publish_others(trial)
+    for _ in range(SAMPLES):
+        with trial.measure():
+            listed = trial.caller.run("load")
+        assert len(set(listed)) >= min(trial.size, HITS)
 
 
 @job("list them", 200, "files", Scene.MANY, "command", "API", "page")
@@ -138,10 +145,10 @@ def publish_one(trial: Trial) -> None:
 
 @job("unpublish one", 200, "others", Scene.MANY, *SHARING)
 def unpublish_one(trial: Trial) -> None:
-    publish_others(trial)
-    paths = publish_untimed(trial, SAMPLES)
-    if trial.caller.interface == "page":
-        trial.caller.run("list_own")  # it would show them only after some seconds
+    published = publish_others(trial)
+    # The page shows the newest ones.
+    paths = published[-SAMPLES:]
+    del published[-SAMPLES:]
     for link in [find_hit(trial, path)["link"] for path in paths]:
         with trial.measure():
             trial.caller.run("unpublish", text=link)
@@ -149,7 +156,7 @@ def unpublish_one(trial: Trial) -> None:
         # It has no list of its own. The catalogue takes seconds to drop a row.
         wait_until(lambda: not any(trial.circle.far.api.find(path.stem) for path in paths))
     else:
-        assert set(trial.circle.near.api.list_own()) == {path.name for path in trial.circle.published}
+        assert set(trial.circle.near.api.list_own()) == {path.name for path in published}
 
 
 @job("show the status", 200, "others", Scene.MANY, "command", "API")

@@ -2,12 +2,12 @@
 
 Five nodes with default settings form a circle on loopback, each in a process of its own. Their files are in TMPDIR.
 One calls, one answers, and none of the two leads. The inputs follow from the seed, and each job checks its result.
-Preparations and checks are not timed. A job on one item is timed three times, and the median counts.
+Preparations and checks are not timed. A job on one item is timed five times, and the median counts.
 
 The interfaces:
   command     the program. Its streams go through a port of `neblo connect`
   proxy       `neblo proxy`
-  page        Chromium. A job ends when the page shows its result
+  page        Chromium, with the page open. It counts from each input to the frame that shows the result
   API         Python's http.client on the node's socket, with 32 calls at once for many files
   Rust, Python, JavaScript
               the clients, through the drivers of their shared cases
@@ -17,12 +17,19 @@ The interfaces:
               other ways to do the same job
 
 The table has the quickest interface's time at both sizes, and its memory. That is the peak of the node and the
-driver, without mapped files, the browser and commands. The growths are the highest of all interfaces. The last column
-compares the times at the larger size. Each single figure goes to stderr as soon as it is known.
+driver, without mapped files, the browser and commands. It includes what the node holds from earlier jobs. The growths
+are the highest of all interfaces. Each single figure goes to stderr as soon as it is known.
 
-A bold figure misses a rule, and the exit code is 1 then. Ten times the work may take twelve times the time or memory.
-A job on one item may take twice as long beside ten times as many others. An interface may take twice as long as the
-quickest. Each limit of time has 0.02 s to spare for noise, and the page has 0.25 s for the browser.
+The last column compares the interfaces at the larger size. Each is judged by the time beyond its own, which is
+measured right before each sample:
+  command, proxy    the start of `true`, for each process
+  API               a call of http.client whose answer lies ready, for each call
+  the drivers       a command that does nothing, for each call
+  page              the same action on a plain page: a request, some rows and a frame. A drop also sends its files
+
+A bold figure misses a rule by more than its samples scatter, and the exit code is 1 then. Ten times the work may take
+twelve times the time or memory. A job on one item may take twice as long beside ten times as many others. An interface
+may take twice as long as the quickest, and no longer than vips. The cause of each failure follows the table.
 
 It needs Linux, Node.js 26, Chromium, curl, ffmpeg, exiftool and vipsthumbnail. The drivers must lie beside the program:
   cargo build --release --workspace --bin neblo --bin bench-driver --example client_driver
@@ -46,6 +53,9 @@ from interfaces import EMBEDDED, INTERFACES, PEERS, start_caller
 from jobs import JOBS
 from table import FACTORS, Table
 from trial import Job, Scene, Trial
+
+# For a circle and a caller. Chromium's first start reads hundreds of MB from the disk.
+START_SECONDS = 60
 
 
 def parse_options() -> Namespace:
@@ -82,6 +92,14 @@ def limit_time(seconds: float) -> Iterator[None]:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
+def describe(error: BaseException) -> str:
+    """Names the benchmark's calls that have led to it, and their last line."""
+    frames = [it for it in extract_tb(error.__traceback__) if Path(it.filename).parent == Path(__file__).parent]
+    if isinstance(error, Overdue):
+        frames.pop()  # the handler of the signal
+    return f"{error!r} in {' > '.join(frame.name for frame in frames)}, at `{frames[-1].line}`"
+
+
 class Runner:
     """Runs jobs in one circle, and replaces it after a failure."""
 
@@ -100,7 +118,7 @@ class Runner:
                     continue
                 size = max(1, round(job.size * self.options.scale)) * factor
                 try:
-                    with limit_time(self.options.deadline):
+                    with limit_time(START_SECONDS):
                         self.circle = self.circle or Circle.start(self.inputs, self.embeds)
                         caller = caller or stack.enter_context(start_caller(interface, self.circle))
                     with limit_time(self.options.deadline):
@@ -108,8 +126,7 @@ class Runner:
                         job.run(trial)
                     self.table.add(job, interface, trial)
                 except (Exception, Overdue) as error:
-                    calls = " > ".join(frame.name for frame in extract_tb(error.__traceback__))
-                    self.table.add_failure(job, interface, f"at {size} {job.unit}, in {calls}: {error!r}")
+                    self.table.add_failure(job, interface, f"at {size} {job.unit}: {describe(error)}")
                     stack.close()
                     self.close()
                     caller = None

@@ -12,36 +12,44 @@ FACTORS = (1, 10)
 MAX_GROWTH = 12
 MAX_GROWTH_OF_ONE = 2
 MAX_RATIO = 2
-# A process takes some milliseconds to start, and the scheduler adds as many.
-SPARE_SECONDS = 0.02
-# Chromium takes about that long to load and draw a view.
-SPARE_SECONDS_OF_PAGE = 0.25
+# No interface may be slower than this peer.
+PACEMAKER = "vips"
 HEADS = ["job", "usual size", "seconds", "growth", "MB", "growth", "times the quickest"]
+
+
+def compute_scatter(samples: list[float]) -> float:
+    """Returns their median absolute deviation."""
+    middle = median(samples)
+    return median(abs(sample - middle) for sample in samples)
+
+
+def exceeds(samples: list[float], factor: float, others: list[float]) -> bool:
+    """Says whether the samples are longer than so many times the others, by more than their scatter."""
+    return median(samples) - compute_scatter(samples) > factor * (median(others) + compute_scatter(others))
 
 
 @dataclass
 class Result:
-    """The figures of one interface, at each size."""
+    """The trials of one interface, one for each size."""
 
     interface: str
-    sizes: list[int] = field(default_factory=list)
-    seconds: list[float] = field(default_factory=list)
-    megabytes: list[float] = field(default_factory=list)
-    note: str = ""
-    has_failed: bool = False
+    trials: list[Trial] = field(default_factory=list)
+    failure: str = ""
 
     def is_whole(self) -> bool:
-        return len(self.sizes) == len(FACTORS)
+        return len(self.trials) == len(FACTORS)
 
-    def exceeds(self, seconds: float) -> bool:
-        spare = SPARE_SECONDS_OF_PAGE if self.interface == "page" else SPARE_SECONDS
-        return self.interface not in PEERS and self.seconds[-1] > seconds + spare
+    def compute_seconds(self) -> float:
+        return median(self.trials[-1].seconds)
 
     def compute_growth(self) -> float:
-        return self.seconds[-1] / self.seconds[0]
+        return self.compute_seconds() / median(self.trials[0].seconds)
 
     def compute_memory_growth(self) -> float:
-        return self.megabytes[-1] / self.megabytes[0]
+        return self.trials[-1].peak_bytes / self.trials[0].peak_bytes
+
+    def grows_more_than(self, factor: float) -> bool:
+        return exceeds(self.trials[-1].seconds, factor, self.trials[0].seconds)
 
 
 def mark(text: str, is_miss: bool) -> str:
@@ -53,31 +61,40 @@ def format_seconds(seconds: float) -> str:
 
 
 def format_figures(job: Job, results: list[Result]) -> list[str]:
-    """Returns the cells from the size to the memory's growth."""
-    quickest = min(results, key=lambda it: it.seconds[-1])
+    """Returns the cells from the size to the memory's growth. The first result is the quickest."""
+    trials = results[0].trials
     limit = MAX_GROWTH_OF_ONE if job.is_on_one_item() else MAX_GROWTH
-    steep = [it for it in results if it.exceeds(limit * it.seconds[0])]
-    named = [mark(f"{it.compute_growth():.1f} {it.interface}", True) for it in steep]
+    steep = [mark(f"{it.interface} {it.compute_growth():.1f}", True) for it in results if it.grows_more_than(limit)]
     memory_growth = max(it.compute_memory_growth() for it in results)
+    megabytes = ", ".join(f"{trial.peak_bytes / MB:.0f}" for trial in trials)
     return [
-        f"{quickest.sizes[0]:,} {job.unit}",
-        ", ".join(map(format_seconds, quickest.seconds)),
-        ", ".join(named) or f"{max(it.compute_growth() for it in results):.1f}",
-        "{:.0f}, {:.0f}".format(*quickest.megabytes) + (f"; {quickest.note}" if quickest.note else ""),
+        f"{trials[0].size:,} {job.unit}",
+        ", ".join(format_seconds(median(trial.seconds)) for trial in trials),
+        ", ".join(steep) or f"{max(it.compute_growth() for it in results):.1f}",
+        f"{megabytes}; {trials[-1].note}" if trials[-1].note else megabytes,
         mark(f"{memory_growth:.1f}", memory_growth > MAX_GROWTH),
     ]
 
 
+def format_ratio(result: Result, quickest: Result) -> str:
+    if result is quickest:
+        return result.interface
+    added = result.trials[-1].list_added_seconds()
+    ratio = max(1, median(added) / quickest.compute_seconds())
+    text = f"{result.interface} {ratio:.1f}" if ratio < 10 else f"{result.interface} {ratio:.0f}"
+    if result.interface == "page":
+        text += f" ({format_seconds(result.compute_seconds())} s)"
+    limit = 1 if quickest.interface == PACEMAKER else MAX_RATIO
+    return mark(text, result.interface not in PEERS and exceeds(added, limit, quickest.trials[-1].seconds))
+
+
 def format_row(job: Job, results: list[Result]) -> list[str]:
-    whole = sorted((it for it in results if it.is_whole()), key=lambda it: it.seconds[-1])
+    whole = sorted((it for it in results if it.is_whole()), key=Result.compute_seconds)
     own = [it for it in whole if it.interface not in PEERS]
-    ratios = [mark(f"{it.interface} fails", True) for it in results if it.has_failed]
-    for result in whole:
-        least = whole[0].seconds[-1]
-        text = result.interface if result is whole[0] else f"{result.interface} {result.seconds[-1] / least:.1f}"
-        ratios.append(mark(text, result.exceeds(MAX_RATIO * least)))
+    ratios = [format_ratio(it, whole[0]) for it in whole]
+    failures = [mark(f"{it.interface} fails", True) for it in results if it.failure]
     figures = format_figures(job, own) if own else [""] * 5
-    return [job.title, *figures, ", ".join(ratios)]
+    return [job.title, *figures, ", ".join(ratios + failures)]
 
 
 class Table:
@@ -89,25 +106,25 @@ class Table:
         return self.results[job.title].setdefault(interface, Result(interface))
 
     def add(self, job: Job, interface: str, trial: Trial) -> None:
-        result = self.find_result(job, interface)
-        result.sizes.append(trial.size)
-        result.seconds.append(median(trial.seconds))
-        result.megabytes.append(trial.peak_bytes / MB)
-        result.note = trial.note
-        figures = f"{result.seconds[-1]:.4f} s, {result.megabytes[-1]:.1f} MB"
+        self.find_result(job, interface).trials.append(trial)
+        times = f"{median(trial.seconds):.4f} s, {median(trial.own_seconds):.4f} s of them its own"
+        figures = f"{times}, {trial.peak_bytes / MB:.1f} MB"
         print(f"{job.title}, {trial.size} {job.unit}, {interface}: {figures}", file=sys.stderr)
 
     def add_failure(self, job: Job, interface: str, cause: str) -> None:
-        self.find_result(job, interface).has_failed = True
-        print(f"{job.title}, {interface} fails {cause}", file=sys.stderr)
+        result = self.find_result(job, interface)
+        result.failure = f"{job.title}: {interface} fails {cause}"
+        print(result.failure, file=sys.stderr)
 
     def has_failed(self, job: Job, interface: str) -> bool:
-        return self.results[job.title].get(interface, Result(interface)).has_failed
+        return bool(self.results[job.title].get(interface, Result(interface)).failure)
 
     def format(self) -> str:
+        """Returns Markdown. The cause of each failure follows the table."""
         rows = [format_row(self.jobs[title], [*row.values()]) for title, row in self.results.items() if row]
         lines = [f"| {' | '.join(cells)} |" for cells in [HEADS, *rows]]
-        return "\n".join([lines[0], "|---" * len(HEADS) + "|", *lines[1:]])
+        failures = [f"\n{it.failure}" for row in self.results.values() for it in row.values() if it.failure]
+        return "\n".join([lines[0], "|---" * len(HEADS) + "|", *lines[1:], *failures])
 
     def has_misses(self) -> bool:
         return "**" in self.format()

@@ -2,16 +2,15 @@
 
 import os
 import re
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from pathlib import Path
 
+from callers import Caller
 from circle import Circle
 from inputs import Inputs
-from interfaces import Caller
 
 
 def read_memory(process_id: int, key: str) -> int:
@@ -32,21 +31,29 @@ class Trial:
     inputs: Inputs
     size: int
     seconds: list[float] = field(default_factory=list)
+    # What the language or the browser needs by itself, for each sample.
+    own_seconds: list[float] = field(default_factory=list)
     peak_bytes: int = 0
     note: str = ""
 
     @contextmanager
-    def measure(self, clock: Callable[[], float] = time.perf_counter) -> Iterator[None]:
+    def measure(self, clock: Callable[[], float] | None = None) -> Iterator[None]:
         """Takes one sample."""
+        clock = clock or self.caller.read_clock
         # The node's syncs would wait for the inputs.
         os.sync()
         for process_id in self.caller.process_ids:
             Path(f"/proc/{process_id}/clear_refs").write_text("5")  # resets the peak
+        self.caller.begin_sample()
         began = clock()
         yield
         self.seconds.append(clock() - began)
+        self.own_seconds.append(self.caller.own_seconds)
         peaks = (read_memory(it, "VmHWM") - read_memory(it, "RssFile") for it in self.caller.process_ids)
         self.peak_bytes = max(self.peak_bytes, sum(peaks))
+
+    def list_added_seconds(self) -> list[float]:
+        return [seconds - own for seconds, own in zip(self.seconds, self.own_seconds, strict=True)]
 
 
 class Scene(Enum):
