@@ -2,7 +2,10 @@
 
 use clap::Args;
 
-use super::{Env, status::describe_outdated};
+use super::{
+    Env,
+    status::{describe_anonymity, describe_outdated},
+};
 use crate::{
     formats::units::human,
     frontend::api::{self, Direction},
@@ -58,11 +61,11 @@ impl Paths {
                 text.push_str(&format!("{name:<12} built when needed, or at a random time\n"));
             }
             text.push_str(&format!(
-                "relaying     {} links, {} streams, {} so far\nanonymity    among {} peers",
+                "relaying     {} links, {} streams, {} so far\nanonymity    {}",
                 paths.relayed_paths,
                 paths.relayed_streams,
                 human(paths.relayed_bytes),
-                paths.anonymity_set
+                describe_anonymity(paths.anonymity_set, ("peer", "peers"))
             ));
             text
         });

@@ -347,7 +347,7 @@ fn describe_details(status: &api::Status) -> String {
             text.push_str(&format!("paths       {state}: {}\n", names.join(", ")));
         }
     }
-    text.push_str(&format!("anonymity   {}\n", describe_anonymity(status)));
+    text.push_str(&format!("anonymity   {}\n", describe_anonymity(status.anonymity_set, name_members(status))));
     for line in
         status.observers.iter().map(|observer| describe_observer(observer, status)).chain([describe_trust(status)])
     {
@@ -395,9 +395,8 @@ fn describe_details(status: &api::Status) -> String {
 }
 
 /// Says among how many the first relay was drawn.
-fn describe_anonymity(status: &api::Status) -> String {
-    let (member, members) = name_members(status);
-    match status.anonymity_set {
+pub(super) fn describe_anonymity(anonymity_set: usize, (member, members): (&str, &str)) -> String {
+    match anonymity_set {
         0 => "none yet: the node has no relay".to_owned(),
         1 => format!("none: one {member} carries all that you send"),
         count @ ..6 => format!("among {count} {members} (weak)"),
@@ -494,7 +493,7 @@ mod tests {
 
     #[test]
     fn nobody_hides_among_one_or_none() {
-        let describe = |anonymity_set| describe_anonymity(&api::Status { anonymity_set, ..Default::default() });
+        let describe = |anonymity_set| describe_anonymity(anonymity_set, ("node", "nodes"));
         assert_eq!(describe(0), "none yet: the node has no relay");
         assert_eq!(describe(1), "none: one node carries all that you send");
         assert_eq!(describe(2), "among 2 nodes (weak)");
