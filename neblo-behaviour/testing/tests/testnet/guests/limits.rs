@@ -169,6 +169,8 @@ fn a_limit_on_incoming_connections_takes_no_outgoing_one() {
         knock().await;
         net.advance(20 * SECOND).await;
         assert!(all.iter().all(|other| node.is_connected(other)));
+        serve_greeting(&all[3].handle()).await;
+        expect_greeting(&node.handle()).await;
     });
 }
 
