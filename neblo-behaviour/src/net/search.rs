@@ -61,7 +61,7 @@ impl Handle {
         self.listen_with(name, ListenOptions::default().with_description(description)).await
     }
 
-    /// Returns the publications of the program `name` whose description contains all these words, in any case. Without a word, it
+    /// Returns the publications of the program `name` whose description contains all these words, ignoring case. Without a word, it
     /// returns all. They are sorted by description, and include this node's own.
     ///
     /// It waits until the node's [catalogue](Self::catalogue) has loaded, and searches that. So no word leaves the node, and it needs only
