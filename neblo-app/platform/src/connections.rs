@@ -1,5 +1,8 @@
 //! Finds the user behind a TCP connection within this computer.
 
+#[cfg(target_os = "linux")]
+mod sock_diag;
+
 use std::net::{IpAddr, SocketAddr};
 
 /// The table changes while it is read, so one reading may miss a line.
@@ -17,8 +20,17 @@ pub enum Owner {
     Unknown,
 }
 
-/// Finds the owner of the `client` end of a connection to a `server` that listens. Blocks for some milliseconds.
+/// Finds the owner of the `client` end of a connection to a `server` that listens. May block for some milliseconds.
 pub fn find_owner(client: SocketAddr, server: SocketAddr) -> Owner {
+    #[cfg(target_os = "linux")]
+    if let Some(owner) = sock_diag::find_owner(client, server) {
+        return owner;
+    }
+    read_owner(client, server)
+}
+
+/// Reads the table of all connections. That is slow, but without it a kernel that lacks `sock_diag` would let every user in.
+fn read_owner(client: SocketAddr, server: SocketAddr) -> Owner {
     let read = |name| std::fs::read_to_string(format!("/proc/self/net/{name}"));
     let mut has_table = false;
     for _ in 0..READINGS {
@@ -76,18 +88,40 @@ mod tests {
 
     use super::*;
 
+    /// Returns the owner, on which the kernel's two sources must agree.
+    fn find_twice(client: SocketAddr, server: SocketAddr) -> Owner {
+        let owner = read_owner(client, server);
+        assert_eq!(sock_diag::find_owner(client, server), Some(owner));
+        owner
+    }
+
     #[test]
     fn a_connection_has_an_owner_until_it_is_closed() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap();
-        let stream = TcpStream::connect(server).unwrap();
-        let (_accepted, client) = listener.accept().unwrap();
-        assert_eq!(find_owner(client, server), Owner::User(crate::terminal::find_user_id().unwrap()));
-        drop(stream);
-        // If another test starts a program just now, that holds a copy of the socket for a moment.
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while find_owner(client, server) != Owner::Gone {
-            assert!(Instant::now() < deadline);
+        // Java dials with sockets of IPv6.
+        for dialled in [server, map_to_ipv6(server)] {
+            let stream = match TcpStream::connect(dialled) {
+                Err(_) if dialled.is_ipv6() => continue,
+                connected => connected.unwrap(),
+            };
+            let (_accepted, client) = listener.accept().unwrap();
+            assert_eq!(find_twice(client, server), Owner::User(crate::terminal::find_user_id().unwrap()));
+            drop(stream);
+            // If another test starts a program just now, that holds a copy of the socket for a moment.
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while find_owner(client, server) != Owner::Gone {
+                assert!(Instant::now() < deadline);
+            }
+            assert_eq!(find_twice(client, server), Owner::Gone);
         }
+    }
+
+    #[test]
+    fn a_listener_at_the_port_of_a_client_is_not_its_owner() {
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [client, server] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
+        assert_eq!(find_twice(client, server), Owner::Gone);
+        assert_eq!(find_twice(server, server), Owner::Gone);
     }
 }

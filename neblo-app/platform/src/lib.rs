@@ -2,6 +2,7 @@
 #![deny(missing_docs)]
 
 pub mod attributes;
+#[cfg(feature = "connections")]
 pub mod connections;
 pub mod descriptors;
 #[cfg(feature = "desktop")]

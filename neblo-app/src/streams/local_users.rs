@@ -13,7 +13,7 @@ use crate::tasks;
 /// Root can read the node's files anyway.
 const ROOT: u32 = 0;
 
-/// Each lookup reads a table of the system. Further ones wait, so that a flood of connections takes no more threads.
+/// A lookup may read a table of the system. Further ones wait, so that a flood of connections takes no more threads.
 static LOOKUPS: Semaphore = Semaphore::const_new(2);
 
 /// Returns whether a connection comes from this user, or from `guest`. `None` if the system does not tell: only Linux does.
