@@ -162,7 +162,10 @@ impl Search {
             // The listing's lock keeps the leases as they are, so both describe the same moment.
             let searching = catalogue.read(move |listing| {
                 let findings = listing.search(&query, order, limit, looks_inside, today);
-                (findings, leases.read().list_kept(&present))
+                let leases = leases.read();
+                let roots = findings.hits.iter().map(|hit| hit.metadata.root);
+                let kept: BTreeSet<_> = roots.filter(|root| leases.is_kept_by(root, &present)).collect();
+                (findings, kept)
             });
             searching.await
         };

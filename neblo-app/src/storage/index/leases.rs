@@ -200,13 +200,12 @@ impl Leases {
         self.keepers.values()
     }
 
-    /// Lists the roots that these keepers have whole.
-    pub(crate) fn list_kept(&self, keepers: &BTreeSet<PeerId>) -> BTreeSet<Root> {
-        let is_kept = |row: &&LeasedRow| {
+    /// Returns whether one of these keepers has some content whole.
+    pub(crate) fn is_kept_by(&self, root: &Root, keepers: &BTreeSet<PeerId>) -> bool {
+        self.rows_with_root(root).any(|row| {
             let is_here = row.holder.is_some_and(|holder| holder.is_whole && keepers.contains(&holder.keeper));
             is_here && self.find_revocation(row.lease.id).is_none()
-        };
-        self.iter().filter(is_kept).map(|row| row.root).collect()
+        })
     }
 }
 

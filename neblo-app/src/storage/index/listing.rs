@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     entry::{Entry, write_words},
     matcher::{Matcher, Strictness},
+    trigrams::Trigrams,
 };
 use crate::{
     formats::{
@@ -50,6 +51,9 @@ pub(crate) enum Order {
     Size,
 }
 
+/// The day from which on a row is shared, and a number that grows with the time at which this node has heard of it.
+type Age = (Option<u32>, u64);
+
 /// A file or folder that somebody shares.
 #[derive(Debug)]
 struct Listed {
@@ -57,14 +61,18 @@ struct Listed {
     key: [u8; 32],
     expiry_day: u32,
     payload: Payload,
-    /// The day from which on it is shared, and a number that grows with the time at which this node has heard of it.
-    age: (Option<u32>, u64),
+    age: Age,
     is_folder: bool,
     /// They are checked when a search first needs them.
     signatures: OnceLock<Box<Signatures>>,
 }
 
 impl Listed {
+    /// Lists the roots of the earlier versions that it claims to replace.
+    fn list_replaced(&self) -> impl Iterator<Item = Root> {
+        self.entry.tags.iter().filter_map(read_replaced).filter(|earlier| *earlier != self.entry.root)
+    }
+
     fn signatures(&self) -> &Signatures {
         self.signatures.get_or_init(|| {
             Box::new(Metadata::decode(&self.payload).map(|it| Signatures::read(&self.payload, &it)).unwrap_or_default())
@@ -101,12 +109,15 @@ pub(crate) struct Findings {
     pub(crate) is_cut: bool,
 }
 
-/// The files and folders in the catalogue. A search reads all of them: that takes a few milliseconds for 100,000, and finds any part
-/// of a word.
+/// The files and folders in the catalogue. A search finds any part of a word. It reads only those whose trigrams fit.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     listed: BTreeMap<RowId, Box<Listed>>,
     roots: BTreeSet<(Root, RowId)>,
+    /// The trigrams of each, the oldest first.
+    by_age: BTreeMap<(Age, RowId), Trigrams>,
+    /// Each of them under the roots that it claims to replace.
+    successors: BTreeSet<(Root, RowId)>,
     /// Lists of files by their folder, and the folder of each.
     inside: BTreeMap<(Root, RowId), Inside>,
     folders: BTreeMap<RowId, Root>,
@@ -123,6 +134,8 @@ impl Listing {
                 let (age, is_folder) = ((Metadata::decode_since(&payload), arrival), metadata.kind == Kind::Collection);
                 let entry = Entry::new(&metadata);
                 let listed = Listed { entry, key, expiry_day, payload, age, is_folder, signatures: OnceLock::new() };
+                self.by_age.insert((age, place), Trigrams::of(listed.entry.words.as_bytes()));
+                self.successors.extend(listed.list_replaced().map(|earlier| (earlier, place)));
                 self.listed.insert(place, Box::new(listed));
                 self.roots.insert((metadata.root, place));
             }
@@ -135,6 +148,10 @@ impl Listing {
     pub(crate) fn remove(&mut self, place: RowId) {
         if let Some(listed) = self.listed.remove(&place) {
             self.roots.remove(&(listed.entry.root, place));
+            self.by_age.remove(&(listed.age, place));
+            for earlier in listed.list_replaced() {
+                self.successors.remove(&(earlier, place));
+            }
         }
         if let Some(folder) = self.folders.remove(&place) {
             self.inside.remove(&(folder, place));
@@ -180,9 +197,35 @@ impl Listing {
             .unwrap_or_else(|| search(Strictness::Typing))
     }
 
+    /// Lists the rows that may match. Different contents come the newest first.
+    fn list_candidates(&self, matcher: &Matcher) -> Box<dyn Iterator<Item = &Listed> + '_> {
+        if let Matcher::Root(root) = matcher {
+            return Box::new(self.list_with_root(*root).map(|(_, listed)| listed));
+        }
+        let required = matcher.find_required_trigrams();
+        let fitting = self.by_age.iter().rev().filter(move |(_, trigrams)| trigrams.contains(required));
+        Box::new(fitting.filter_map(|((_, place), _)| Some(self.listed.get(place)?.as_ref())))
+    }
+
     fn find_listed(&self, matcher: &Matcher, exact: &Matcher, order: Order, limit: usize, today: u32) -> Findings {
-        let matching = self.listed.values().filter(|it| matcher.matches(&it.entry));
-        let mut matching: Vec<_> = matching.map(|it| (!exact.matches(&it.entry), it)).collect();
+        let mut matching = Vec::new();
+        // The contents with whole words that the order by date puts before all older ones.
+        let mut newest = BTreeSet::new();
+        let mut last_age = None;
+        for listed in self.list_candidates(matcher) {
+            if newest.len() > limit && last_age != Some(listed.age) {
+                break;
+            }
+            if !matcher.matches(&listed.entry) {
+                continue;
+            }
+            let is_exact = exact.matches(&listed.entry);
+            if order == Order::Date && is_exact && listed.age.0 <= Some(today) {
+                newest.insert(listed.entry.root);
+                last_age = Some(listed.age);
+            }
+            matching.push((!is_exact, listed));
+        }
         matching.sort_unstable_by_key(|(is_part, it)| {
             let kind = (order == Order::Kind).then_some((!it.is_folder, &it.entry.media_type));
             let size = (order == Order::Size).then_some(it.entry.size);
@@ -197,17 +240,11 @@ impl Listing {
     /// Finds out who has published the hits, and puts those last that are outdated.
     fn check_versions(&self, hits: &mut [Finding]) {
         let roots: BTreeSet<_> = hits.iter().map(|hit| hit.metadata.root).collect();
-        let mut successors = BTreeMap::<_, Vec<_>>::new();
-        for listed in self.listed.values() {
-            for earlier in listed.entry.tags.iter().filter_map(read_replaced) {
-                successors.entry(earlier).or_default().push(listed);
-            }
-        }
         let mut verdicts = BTreeMap::new();
         for root in roots {
             let same: Vec<_> = self.list_with_root(root).map(|(_, listed)| listed).collect();
-            let mut newer = successors.remove(&root).unwrap_or_default();
-            newer.retain(|it| it.entry.root != root);
+            let successors = self.successors.range((root, FIRST_ROW)..=(root, LAST_ROW));
+            let newer: Vec<_> = successors.filter_map(|(_, place)| self.listed.get(place)).collect();
             let is_outdated =
                 same.iter().all(|old| newer.iter().any(|new| new.signatures().may_replace(old.signatures())));
             let folders = same.iter().filter(|it| it.is_folder);
@@ -221,7 +258,9 @@ impl Listing {
 
     /// Adds matching files inside folders, those of the newest folder first.
     fn find_inside(&self, matcher: &Matcher, limit: usize, today: u32, found: &mut Findings) {
-        let mut folders: Vec<_> = self.listed.values().filter(|it| it.is_folder).collect();
+        let with_files: BTreeSet<_> = self.folders.values().copied().collect();
+        let rows = with_files.into_iter().flat_map(|root| self.list_with_root(root));
+        let mut folders: Vec<_> = rows.map(|(_, listed)| listed).filter(|it| it.is_folder).collect();
         folders.sort_unstable_by_key(|it| Reverse(it.age));
         let (mut roots, mut read) = (BTreeSet::new(), 0_usize);
         for folder in folders.into_iter().filter(|it| roots.insert(it.entry.root)) {

@@ -3,6 +3,7 @@
 use memchr::memmem::Finder;
 
 use super::entry::{Entry, join_symbols, join_words};
+use super::trigrams::Trigrams;
 use crate::formats::{
     query::{Comparison, MIN_PREFIX, Query},
     spelling::{fold, fold_spellings},
@@ -85,6 +86,19 @@ impl Matcher {
             Self::Tag(tag) => entry.tags.contains(tag),
             Self::Root(root) => entry.root == *root,
         }
+    }
+
+    /// Returns the trigrams that the words of each matching entry have.
+    pub(super) fn find_required_trigrams(&self) -> Trigrams {
+        let required = match self {
+            Self::Words(spellings) => {
+                spellings.iter().map(|spelling| Trigrams::of(spelling.needle())).reduce(Trigrams::intersection)
+            }
+            Self::All(parts) => parts.iter().map(Self::find_required_trigrams).reduce(Trigrams::union),
+            Self::Any(parts) => parts.iter().map(Self::find_required_trigrams).reduce(Trigrams::intersection),
+            Self::Not(_) | Self::Size(..) | Self::Type(_) | Self::Tag(_) | Self::Root(_) => None,
+        };
+        required.unwrap_or_default()
     }
 
     /// Returns false if no entry can match whose words are among these.

@@ -5,8 +5,8 @@
 //! | a user, in the catalogue | `listing` |
 //! | another node, at this leader | [`Index`] |
 //!
-//! Both read every `entry` with one `matcher`. `leases` has the rows that concern keepers, `revocations` what publishers have taken back,
-//! and `signed` the versions behind `neblo-follow:` links.
+//! Both check an `entry` with one `matcher`, and `trigrams` lets the listing skip most entries. `leases` has the rows that concern
+//! keepers, `revocations` what publishers have taken back, and `signed` the versions behind `neblo-follow:` links.
 
 mod entry;
 mod leases;
@@ -14,6 +14,7 @@ mod listing;
 mod matcher;
 mod revocations;
 mod signed;
+mod trigrams;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

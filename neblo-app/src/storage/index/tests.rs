@@ -319,6 +319,31 @@ fn find_names(listing: &Listing, query: &str, order: Order) -> Vec<String> {
 }
 
 #[test]
+fn a_short_list_is_the_beginning_of_the_long_one() {
+    let mut listing = Listing::default();
+    for row in 0..60_u64 {
+        // Several rows share a content, a day or an arrival. Some days lie in the future.
+        let name = format!("{} {}.txt", if row % 4 == 0 { "notebook" } else { "note" }, row * 7 % 60);
+        let payload = Blob::new(file(&name, row % 45, &[]).encode_since(TODAY - 2 + row as u32 % 5).unwrap()).unwrap();
+        let subgroup = OverlayAddr(1);
+        listing.insert(
+            Hit { key: [0; 32], expiry_day: 0, payload, subgroup, registration: row, reference: None },
+            row / 20,
+        );
+    }
+    for query in ["*", "note", "ebo OR 14"] {
+        let search = |limit| listing.search(&parse(query).unwrap(), Order::Date, limit, false, TODAY);
+        let all: Vec<_> = search(60).hits.into_iter().map(|hit| hit.metadata.name).collect();
+        assert!(all.len() > 10, "{query}");
+        for limit in 1..=all.len() {
+            let found = search(limit);
+            assert_eq!(found.is_cut, limit < all.len());
+            assert_eq!(Vec::from_iter(found.hits.into_iter().map(|hit| hit.metadata.name)), all[..limit], "{query}");
+        }
+    }
+}
+
+#[test]
 fn only_the_key_of_a_row_makes_it_outdated() {
     let version = |number: u8, replaced: u8| {
         let mut folder = Metadata::collection("trip".into(), [number; 32], 10, 50);
