@@ -147,6 +147,7 @@ pub trait HandleExt {
     fn relay_rate(&self) -> Option<u64>;
     fn find_last_batch(&self) -> Option<SystemTime>;
     fn offer_row(&self, announcement: Announcement) -> Offer;
+    fn count_offer_losses(&self) -> u64;
     fn incoming(&self) -> Incoming;
     fn follow_rows(&self) -> Catalogue;
     fn resume_catalogue(&self, saved: &[u8]) -> Catalogue;
@@ -245,6 +246,10 @@ impl HandleExt for Handle {
 
     fn offer_row(&self, announcement: Announcement) -> Offer {
         self.offer_row(announcement)
+    }
+
+    fn count_offer_losses(&self) -> u64 {
+        self.count_offer_losses()
     }
 
     fn incoming(&self) -> Incoming {

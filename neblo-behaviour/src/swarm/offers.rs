@@ -142,6 +142,7 @@ pub(super) struct Offers {
     /// Commands that the behaviour has not taken yet.
     commands: Vec<Command<PeerId>>,
     answers: u64,
+    losses: u64,
     is_closed: bool,
 }
 
@@ -153,6 +154,11 @@ impl Offers {
     /// Counts the answers that may have changed the state of an offer.
     pub(super) fn count_answers(&self) -> u64 {
         self.answers
+    }
+
+    /// Counts the events after which an offer may no longer be held. Only the end of its last day is not among them.
+    pub(super) fn count_losses(&self) -> u64 {
+        self.losses
     }
 
     /// Adds an offer. Several offers of one publication share one entry. It accepts weak anonymity if one of them has. The first decides whether it hides at all.
@@ -255,6 +261,7 @@ impl Offers {
                     self.commands.push(Command::Pause { publication: id });
                 }
                 if is_stored {
+                    self.losses += 1;
                     wanted_offer.set_state(OfferState::Failed(reason));
                 }
             }
@@ -289,6 +296,7 @@ impl Offers {
         }
         if let Some(wanted_offer) = self.wanted_offers.get_mut(&id) {
             wanted_offer.retry_at.take().map(|at| self.retries.remove(&(at, id)));
+            self.losses += 1;
             wanted_offer.announcement = Some(announcement);
             wanted_offer.set_state(OfferState::Failed(reason));
         }
@@ -375,6 +383,7 @@ impl Offers {
 
     /// Records the end of the publishing path, or of the open one. The leader drops all publications, and the node announces them over the next path.
     pub(super) fn on_path_lost(&mut self, is_open: bool) {
+        self.losses += 1;
         let on_path = self
             .wanted_offers
             .values_mut()

@@ -70,7 +70,11 @@ impl Env {
         if allow_weak {
             return Ok(());
         }
-        let status: api::Status = client.get("/v1/status").await?;
+        self.ask_for_missing_consent(client, client.get("/v1/status").await?).await
+    }
+
+    /// Does the same with a status that the command has already.
+    pub(super) async fn ask_for_missing_consent(&self, client: &Client, status: api::Status) -> Result<(), Problem> {
         let missing = status.missing_consent.filter(|_| status.allows_weak.is_none());
         let Some(api::MissingConsent { people, .. }) = missing else { return Ok(()) };
         // A computer that comes or goes is on the ring for a moment, but not in the subgroup.

@@ -265,8 +265,13 @@ impl Env {
     /// A client of that node, for sharing something. People in several networks read with whom they share.
     async fn client_to_share(&self, allow_weak: bool) -> Result<Client, Problem> {
         let client = self.client()?;
-        self.warn_if_open(&client).await;
-        self.ask_about_small_circle(&client, allow_weak).await?;
+        let status: Status = client.get("/v1/status").await?;
+        if status.is_open {
+            self.out.say(format_args!("warning: {OPEN_NETWORK}"));
+        }
+        if !allow_weak {
+            self.ask_for_missing_consent(&client, status).await?;
+        }
         if self.data_dirs.list_used().len() > 1 {
             self.out.say(format_args!("sharing with network {}", read_network(client.data_dir())));
         }

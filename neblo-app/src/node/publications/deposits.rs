@@ -42,7 +42,10 @@ fn explain_no_keeper() -> NodeProblem {
 
 impl Publications {
     pub(in crate::node) fn has_any_for_later(&self) -> bool {
-        !self.executor.select(|slot| slot.record.version.lessor.as_ref().filter(|it| !it.is_revoked)?.later).is_empty()
+        !self
+            .executor
+            .select_unsettled(|slot| slot.record.version.lessor.as_ref().filter(|it| !it.is_revoked)?.later)
+            .is_empty()
     }
 
     /// Finds a keeper that holds for batches. One that has got this publication before comes first, and this node's first relay last.

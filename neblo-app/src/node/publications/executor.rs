@@ -16,7 +16,7 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use super::ledger::{self, Action, Ending, Event, Job, Lessor, Predecessor, Record, Round, Situation, Version};
 use super::rows::{encode_rows, list_secret_keys};
-use super::table::{Key, OfferedRows, Slot, Table};
+use super::table::{Key, OfferEpoch, OfferedRows, Slot, Table};
 use crate::{
     formats::metadata::{Metadata, lease::LeaseKey},
     node::{context::Context, failure::explain, run_blocking},
@@ -109,6 +109,23 @@ impl Executor {
     pub(super) fn select_by<T>(&self, keys: &[Key], read: impl FnMut(&Slot) -> Option<T>) -> Vec<T> {
         let table = self.table.lock();
         keys.iter().flat_map(|key| table.find(key)).inspect(|_| self.count_read()).filter_map(read).collect()
+    }
+
+    /// Reads only the records about which the status may have more to say than that they are held.
+    pub(super) fn select_unsettled<T>(&self, read: impl FnMut(&Slot) -> Option<T>) -> Vec<T> {
+        self.list_unsettled(&mut self.table.lock()).filter_map(read).collect()
+    }
+
+    /// Counts the publications that are not previews, but leaves out some that no leader or keeper holds.
+    pub(super) fn count_listed(&self, is_left_out: impl Fn(&Slot) -> bool) -> usize {
+        let mut table = self.table.lock();
+        let left_out = self.list_unsettled(&mut table).filter(|slot| !slot.is_previews() && is_left_out(slot)).count();
+        table.count_listed() - left_out
+    }
+
+    fn list_unsettled<'a>(&'a self, table: &'a mut Table) -> impl Iterator<Item = &'a Slot> {
+        let epoch = OfferEpoch { losses: self.node.handle().count_offer_losses(), day: self.node.today() };
+        table.list_unsettled(epoch).into_iter().inspect(|_| self.count_read())
     }
 
     /// Returns the first version with this key.

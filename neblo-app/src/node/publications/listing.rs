@@ -200,18 +200,17 @@ impl Publications {
 
     /// Counts the files and folders on offer, and those of them that a leader or keeper holds.
     pub(in crate::node) fn count_publications(&self) -> (usize, usize) {
-        let are_held = self.executor.select(|slot| match slot.state() {
-            _ if slot.record.version.publication.metadata.find_previewed().is_some() => None,
-            _ if slot.record.is_kept() => Some(true),
-            OfferState::Failed(_) => None,
-            state => (!slot.offers.is_empty()).then_some(state == OfferState::Held),
+        let held = self.executor.count_listed(|slot| !slot.record.is_kept() && slot.state() != OfferState::Held);
+        let offered = self.executor.count_listed(|slot| {
+            !slot.record.is_kept() && (slot.offers.is_empty() || matches!(slot.state(), OfferState::Failed(_)))
         });
-        (are_held.len(), are_held.iter().filter(|is_held| **is_held).count())
+        // One may have ended between both counts.
+        (offered, held.min(offered))
     }
 
     /// Lists each reason for which publications wait on purpose, with one of their names.
     pub(in crate::node) fn list_waits(&self) -> Vec<String> {
-        let waiting = self.executor.select(|Slot { record, offers, .. }| {
+        let waiting = self.executor.select_unsettled(|Slot { record, offers, .. }| {
             let Publication { state, metadata, .. } = &record.version.publication;
             let is_awaited = *state == PublicationState::Published
                 && offers.is_empty()
@@ -226,8 +225,9 @@ impl Publications {
     /// Lists each reason for which the node cannot tell whether its user has deleted a source, with one of their names.
     pub(in crate::node) fn list_doubts(&self) -> Vec<String> {
         describe_by_reason(
-            self.executor
-                .select(|Slot { record, .. }| Some((record.explain_doubt()?, record.version.name().to_owned()))),
+            self.executor.select_unsettled(|Slot { record, .. }| {
+                Some((record.explain_doubt()?, record.version.name().to_owned()))
+            }),
         )
     }
 
@@ -236,7 +236,7 @@ impl Publications {
     }
 
     pub(in crate::node) fn count_unreadable(&self) -> usize {
-        self.executor.select(|slot| slot.record.version.is_unreadable.then_some(())).len()
+        self.executor.select_unsettled(|slot| slot.record.version.is_unreadable.then_some(())).len()
     }
 
     /// Counts the other computers that have a checked copy.

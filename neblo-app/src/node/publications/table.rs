@@ -41,6 +41,26 @@ impl Slot {
         let states = self.offers.iter().map(|rows| rows.offer.state());
         states.max_by_key(|state| *state == OfferState::Held).unwrap_or(OfferState::Announcing)
     }
+
+    pub(super) fn is_previews(&self) -> bool {
+        self.record.version.publication.metadata.find_previewed().is_some()
+    }
+
+    /// Whether a leader or keeper holds it, and the status has nothing else to say about it.
+    fn is_settled(&self) -> bool {
+        let record = &self.record;
+        let is_for_later = record.version.lessor.as_ref().is_some_and(|lessor| lessor.later.is_some());
+        let remark = record.explain_wait().or(record.explain_waiting_edits()).or(record.explain_doubt());
+        let is_held = record.is_kept() || self.state() == OfferState::Held;
+        is_held && remark.is_none() && !is_for_later && !record.version.is_unreadable
+    }
+}
+
+/// While this stays the same, each held offer stays held.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct OfferEpoch {
+    pub(super) losses: u64,
+    pub(super) day: u32,
 }
 
 /// When others see a version.
@@ -118,6 +138,11 @@ pub(super) struct Table {
     index: BTreeSet<(Key, PublicationRow)>,
     /// The rows that streams lead to.
     announced: BTreeMap<PublicationId, PublicationRow>,
+    /// All rows but those that were [settled](Slot::is_settled) in `epoch`, and have not changed since.
+    unsettled: BTreeSet<PublicationRow>,
+    epoch: OfferEpoch,
+    /// Number of the slots that are previews.
+    previews: usize,
 }
 
 impl Table {
@@ -127,11 +152,27 @@ impl Table {
 
     /// For a change of its keys, [`remove`](Self::remove) the slot and [`insert`](Self::insert) it again.
     pub(super) fn get_mut(&mut self, row: PublicationRow) -> Option<&mut Slot> {
-        self.slots.get_mut(&row)
+        let slot = self.slots.get_mut(&row)?;
+        self.unsettled.insert(row);
+        Some(slot)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Slot> {
         self.slots.values()
+    }
+
+    /// Lists the slots that are not [settled](Slot::is_settled). It reads no settled one twice, unless that or the epoch has changed.
+    pub(super) fn list_unsettled(&mut self, epoch: OfferEpoch) -> Vec<&Slot> {
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.unsettled = self.slots.keys().copied().collect();
+        }
+        self.unsettled.retain(|row| self.slots.get(row).is_some_and(|slot| !slot.is_settled()));
+        self.unsettled.iter().filter_map(|row| self.slots.get(row)).collect()
+    }
+
+    /// Counts the slots that are not previews.
+    pub(super) fn count_listed(&self) -> usize {
+        self.slots.len() - self.previews
     }
 
     pub(super) fn find(&self, key: &Key) -> impl Iterator<Item = &Slot> + use<'_> {
@@ -147,11 +188,15 @@ impl Table {
     pub(super) fn insert(&mut self, row: PublicationRow, slot: Slot) {
         self.index.extend(slot.record.version.list_keys().into_iter().map(|key| (key, row)));
         self.announced.extend(slot.offers.iter().map(|rows| (rows.offer.id(), row)));
+        self.unsettled.insert(row);
+        self.previews += usize::from(slot.is_previews());
         self.slots.insert(row, slot);
     }
 
     pub(super) fn remove(&mut self, row: PublicationRow) -> Option<Slot> {
         let slot = self.slots.remove(&row)?;
+        self.unsettled.remove(&row);
+        self.previews -= usize::from(slot.is_previews());
         for key in slot.record.version.list_keys() {
             self.index.remove(&(key, row));
         }
@@ -164,13 +209,14 @@ impl Table {
     pub(super) fn add_offer(&mut self, row: PublicationRow, rows: OfferedRows) {
         if let Some(slot) = self.slots.get_mut(&row) {
             self.announced.insert(rows.offer.id(), row);
+            self.unsettled.insert(row);
             slot.offers.push(rows);
         }
     }
 
     /// Takes the offers of a publication, except the one with this key.
     pub(super) fn take_offers(&mut self, row: PublicationRow, except: Option<[u8; 32]>) -> Vec<OfferedRows> {
-        let Some(slot) = self.slots.get_mut(&row) else { return Vec::new() };
+        let Some(slot) = self.get_mut(row) else { return Vec::new() };
         let taken: Vec<_> = slot.offers.extract_if(.., |rows| Some(rows.key) != except).collect();
         for rows in &taken {
             self.announced.remove(&rows.offer.id());

@@ -32,6 +32,11 @@ impl Handle {
         Offer { id, handle: self.clone() }
     }
 
+    /// Returns a number that grows whenever a held offer may get another state before the end of its last day.
+    pub(crate) fn count_offer_losses(&self) -> u64 {
+        self.shared.offers.lock().count_losses()
+    }
+
     /// Offers a row once the network is ready, and waits until others can find it.
     pub(crate) async fn offer_when_ready(&self, announcement: Announcement) -> Result<Offer, Failure> {
         self.wait_until_deadline(async {

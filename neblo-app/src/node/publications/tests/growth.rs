@@ -3,12 +3,14 @@
 use std::fs;
 use std::path::Path;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::{future::join_all, stream};
+use neblo_behaviour::internal::OfferState;
 use neblo_testing::Testnet;
 use tokio::sync::mpsc;
 
-use super::super::{Publications, executor::Scope};
+use super::super::{Publications, executor::Scope, table::Slot};
 use crate::{
     config::Config,
     formats::metadata::Metadata,
@@ -101,6 +103,28 @@ fn work_on_one_publication_does_not_grow_with_the_others() {
         assert_eq!(later_records, records);
         let copies = fs::read_dir(publications.node.store().locate_copies()).unwrap();
         assert_eq!(copies.count(), OTHERS / 2 + 1);
+    });
+}
+
+#[test]
+fn the_status_reads_no_held_publication_but_notices_their_loss() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let mut nodes = start_network(&net, dir.path()).await;
+        let publisher = nodes.pop().unwrap();
+        let publications = &publisher.service.publications;
+        join_all((0..5).map(|number| publish_text(publications, format!("note {number}")))).await;
+        publications.executor.records_read.store(0, Ordering::Relaxed);
+        let status = publisher.service.report_status().await.unwrap();
+        assert_eq!((status.publications, status.publications_held), (5, 5));
+        assert_eq!(publications.executor.records_read.load(Ordering::Relaxed), 0);
+
+        drop(nodes);
+        let is_held = |slot: &Slot| (slot.state() == OfferState::Held).then_some(());
+        while !publications.executor.select(is_held).is_empty() {
+            publisher.handle().clock().sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(publications.count_publications().1, 0);
     });
 }
 
