@@ -1,6 +1,6 @@
 //! The files in `web`, inside the program.
 
-use axum::{Router, http::header, routing::get};
+use axum::{Extension, Router, http::header, routing::get};
 use sha2::{Digest, Sha256};
 
 /// Lists files with their paths in the browser.
@@ -50,16 +50,28 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "views/welcome.js",
 ];
 
+/// Marks the only answers that a browser may store. They are the page's own files, which tell nothing about its user.
+#[derive(Clone, Copy)]
+pub(crate) struct Immutable;
+
 /// The page loads its files from a path that is new in each run. Another user may have filled the browser's cache for all others.
 pub(crate) fn build_router(run: &str) -> Router {
-    let files = FILES.iter().copied().fold(Router::new(), |router, (path, text)| {
-        router.route(path, get(async move || ([(header::CONTENT_TYPE, find_media_type(path))], text)))
-    });
-    files.clone().nest(&format!("/{run}"), files)
+    FILES.iter().copied().fold(Router::new(), |router, (path, text)| {
+        let send = move || ([(header::CONTENT_TYPE, find_media_type(path))], text);
+        let of_this_run = get(async move || (Extension(Immutable), send()));
+        router.route(path, get(async move || send())).route(&format!("/{run}{path}"), of_this_run)
+    })
 }
 
 pub(crate) fn write_index(run: &str, pass: &str) -> String {
-    INDEX.replace("{run}", run).replace("{pass}", pass).replace("{check}", INLINE_SCRIPT)
+    // Otherwise, the browser learns of each module only from the one that imports it.
+    let modules = FILES.iter().map(|(path, _)| path).filter(|path| path.ends_with(".js"));
+    let preloads: String = modules.map(|path| format!(r#"<link rel="modulepreload" href="/{run}{path}">"#)).collect();
+    INDEX
+        .replace("{preloads}", &preloads)
+        .replace("{run}", run)
+        .replace("{pass}", pass)
+        .replace("{check}", INLINE_SCRIPT)
 }
 
 /// Names the inline script in a content security policy.

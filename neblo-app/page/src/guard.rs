@@ -29,14 +29,15 @@ const DESTINATION: &str = "sec-fetch-dest";
 const PRELOAD: &str = "service-worker-navigation-preload";
 
 /// Headers of every answer, beside the content security policy.
-const POLICY: [(&str, &str); 5] = [
+const POLICY: [(&str, &str); 4] = [
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),
     ("x-content-type-options", "nosniff"),
     // With `no-referrer`, some browsers hide the origin from the page's own node too.
     ("referrer-policy", "same-origin"),
-    ("cache-control", "no-store"),
 ];
+
+const KEEP_FOR_A_DAY: &str = "private, max-age=86400, immutable";
 
 #[derive(Debug)]
 pub(crate) struct Guard {
@@ -128,6 +129,8 @@ pub(crate) async fn check_site(State(guard): State<Arc<Guard>>, request: Request
     for (name, value) in POLICY {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
+    let caching = if response.extensions().get::<files::Immutable>().is_some() { KEEP_FOR_A_DAY } else { "no-store" };
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static(caching));
     response
 }
 

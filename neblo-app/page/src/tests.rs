@@ -128,6 +128,18 @@ async fn every_file_in_web_is_served_with_the_policy() {
 }
 
 #[tokio::test]
+async fn a_browser_stores_only_the_files_of_this_run() {
+    let site = Site::new();
+    let key = site.enter(&site.create_token()).await.unwrap();
+    let script = format!("/{}/main.js", site.guard.run());
+    for path in ["/", "/session", "/main.js", "/v1/status", &script] {
+        let response = site.get(path, &[HOST, (KEY_HEADER, &key)]).await;
+        assert_eq!(response.status(), StatusCode::OK, "{path}");
+        assert_eq!(response.headers()[header::CACHE_CONTROL] == "no-store", path != script, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn the_page_keeps_its_port_on_loopback() {
     let page = Page::new(Router::new().route("/v1/status", get(async || "fine")));
     let (first, second) = (page.open(None).await.unwrap(), page.open(None).await.unwrap());

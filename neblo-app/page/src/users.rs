@@ -25,7 +25,7 @@ use crate::guard::Guard;
 /// Root can read the node's files anyway.
 const ROOT: u32 = 0;
 
-/// Each look reads a table of the system. Further ones wait, so that a flood of connections takes no more threads.
+/// A look may read a table of the system. Further ones wait, so that a flood of connections takes no more threads.
 static LOOKS: Semaphore = Semaphore::const_new(2);
 
 #[derive(Clone, Debug)]
@@ -37,6 +37,8 @@ pub(crate) struct Connection {
 
 impl Connected<IncomingStream<'_, TcpListener>> for Connection {
     fn connect_info(stream: IncomingStream<'_, TcpListener>) -> Self {
+        // Otherwise, the second line of an answer waits 40 ms for the browser to acknowledge the first.
+        let _has_closed = stream.io().set_nodelay(true);
         Self { client: *stream.remote_addr(), server: stream.io().local_addr().ok(), owner: Arc::default() }
     }
 }

@@ -49,11 +49,20 @@ export const joinLink = (link, path) => `${link}/${encodeURIComponent(path).repl
 
 export const byName = new Intl.Collator(texts.language, { numeric: true }).compare;
 
+/** Making a format takes far longer than using it, and a list has thousands of sizes and days. */
+const formats = new Map();
+
+function findFormat(Format, options) {
+  const key = JSON.stringify(options);
+  if (!formats.has(key)) formats.set(key, new Format(texts.language, options));
+  return formats.get(key);
+}
+
 export function formatSize(bytes) {
   const power = Math.min(UNITS.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
   const number = bytes / 1000 ** power;
   const options = { style: 'unit', unit: UNITS[power], unitDisplay: power ? 'short' : 'long', maximumFractionDigits: number < 10 ? 1 : 0 };
-  return number.toLocaleString(texts.language, options);
+  return findFormat(Intl.NumberFormat, options).format(number);
 }
 
 export function formatDuration(seconds) {
@@ -64,14 +73,14 @@ export function formatDuration(seconds) {
 /** Describes a day, given in days since 1970. */
 export function formatDay(day) {
   const days = Math.min(0, day - Math.floor(Date.now() / DAY));
-  if (days > -14) return new Intl.RelativeTimeFormat(texts.language, { numeric: 'auto' }).format(days, 'day');
+  if (days > -14) return findFormat(Intl.RelativeTimeFormat, { numeric: 'auto' }).format(days, 'day');
   return formatDate(day);
 }
 
 /** Writes the date of such a day. The last day of an adopted copy lies beyond all dates. */
 export function formatDate(day) {
   const date = new Date(day * DAY);
-  return Number.isNaN(date.getTime()) ? texts.furtherNotice : date.toLocaleDateString(texts.language, { dateStyle: 'medium', timeZone: 'UTC' });
+  return Number.isNaN(date.getTime()) ? texts.furtherNotice : findFormat(Intl.DateTimeFormat, { dateStyle: 'medium', timeZone: 'UTC' }).format(date);
 }
 
 /** Turns a text of the node into a sentence. Each error of the system ends with its number, which helps only in a terminal. */

@@ -61,7 +61,7 @@ addEventListener('hashchange', async () => {
   redraw();
   scrollTo(0, 0);
   queueMicrotask(() => document.querySelector('h1')?.focus({ preventScroll: true }));
-  poll();
+  poll(location.hash === '#share' ? [] : ['publications']);
 });
 document.addEventListener('visibilitychange', () => document.hidden || poll());
 watchDrops(is => ((isDragging = is), redraw()), addDrafts);

@@ -1,6 +1,6 @@
 // The page's copy of what the node knows. The node keeps everything that matters, so closing the page loses nothing.
 
-import { get, run } from './api.js';
+import { get, post, run } from './api.js';
 
 const POLL_EVERY = 1000;
 /** A list of publications makes the node look at the user's drives, so only every fifth poll asks for it. */
@@ -10,6 +10,7 @@ const LIST_EVERY = 5;
 const RESTARTS_WITHIN = 60_000;
 
 const ALWAYS = ['status', 'use', 'wishes', 'transfers', 'connections'];
+const LISTS = ['media', 'publications', 'exposed', 'transfers/missing', 'codes'];
 
 /** With fewer other people, they can tell what the user does. */
 export const HIDES_AMONG = 3;
@@ -35,7 +36,9 @@ export const state = {
 
 const listeners = { change: [], poll: [], forget: [] };
 let isChangeDue = false;
-let latestPoll = 0;
+/** Each reading of the node's state has a number. For each part of `state`, this has the one that it is from. */
+const readAt = new Map();
+let readings = 0;
 
 export const listen = (event, listener) => listeners[event].push(listener);
 
@@ -60,24 +63,38 @@ export function forgetViewed() {
   tabs.postMessage(null);
 }
 
-/** Asks the node for its state now. */
-export async function poll(withLists = true) {
-  const number = ++latestPoll;
-  const lists = ['media', 'publications', 'exposed', 'transfers/missing', ...(state.status?.circle ? ['codes'] : [])];
-  const names = [...ALWAYS, ...(withLists || state.cutOff ? lists : [])];
+/** Takes a part of the state, unless a later reading has answered first. Returns whether it has. */
+function take(name, value, reading) {
+  if (reading < (readAt.get(name) ?? 0)) return false;
+  readAt.set(name, reading);
+  state[name] = value;
+  return true;
+}
+
+/** Asks the node for these parts of its state. */
+export async function read(names) {
+  const reading = ++readings;
   const answers = await Promise.allSettled(names.map(name => get(`/v1/${name}`)));
-  const isLatest = number === latestPoll;
-  answers.forEach(({ value }, place) => {
-    // A later poll may have answered first, but it may not have asked for the lists.
-    if (value && (isLatest || place >= ALWAYS.length)) state[names[place]] = value;
-  });
-  // An older answer must not bring back a node that has ended since.
-  if (!isLatest) return redraw();
+  answers.forEach(({ value }, place) => value && take(names[place], value, reading));
   const code = answers[0].reason?.code;
-  if (!code && state.ending?.run !== run) state.ending = null;
-  state.cutOff = code === 'locked' || code === 'not_running' ? code : null;
+  // An older answer must not bring back a node that has ended since.
+  if (names[0] === 'status' && take('cutOff', code === 'locked' || code === 'not_running' ? code : null, reading)) {
+    if (!code && state.ending?.run !== run) state.ending = null;
+  }
   if (!state.cutOff) listeners.poll.forEach(listener => listener());
   redraw();
+}
+
+/** Asks the node for its state now, except the lists that are `leftOut`. */
+export function poll(leftOut = []) {
+  const lists = LISTS.filter(name => state.cutOff || !leftOut.includes(name));
+  return read([...ALWAYS, ...lists.filter(name => name !== 'codes' || state.status?.circle)]);
+}
+
+/** Reads the publication of one link again. The whole list takes long if it has thousands. */
+export async function readPublication(link) {
+  const found = (await post('/v1/publications/find', { link })).filter(it => it.link === link);
+  take('publications', [...state.publications.filter(it => it.link !== link), ...found], ++readings);
 }
 
 /** A drive that wakes up delays the lists. The other polls go on meanwhile, so that the page stays alive. */
@@ -88,7 +105,7 @@ export async function keepPolling() {
     await new Promise(resume => setTimeout(resume, POLL_EVERY));
     if (document.hidden) continue;
     if (round % LIST_EVERY === 0 && !listing) listing = poll().finally(() => (listing = null));
-    else await poll(false);
+    else await poll(LISTS);
   }
 }
 
@@ -121,8 +138,9 @@ function pollAfterAction() {
   return (nextPoll ??= lastPoll.then(begin, begin));
 }
 
-/** Does what the user asked for. A view shows a failure at its `place`, until the next try. */
-export async function act(place, work) {
+/** Does what the user asked for. A view shows a failure at its `place`, until the next try.
+ * Then it reads the whole state, or after a success only what the action `changes`. */
+export async function act(place, work, changes) {
   if (running.get(place)?.isDone === false) return;
   const action = { isDone: false };
   running.set(place, action);
@@ -134,14 +152,15 @@ export async function act(place, work) {
     if (problem.code !== 'interrupted') problems.set(place, problem);
   }
   action.isDone = true;
-  await pollAfterAction();
+  if (!changes || problems.has(place)) await pollAfterAction();
+  else if (changes.length) await read(changes);
   if (running.get(place) === action) running.delete(place);
   redraw();
 }
 
 /** Waits until the node can share. */
 export async function waitUntilReady(signal) {
-  while (!state.status?.ready && !signal.aborted) await new Promise(resume => setTimeout(resume, POLL_EVERY)).then(() => document.hidden && poll(false));
+  while (!state.status?.ready && !signal.aborted) await new Promise(resume => setTimeout(resume, POLL_EVERY)).then(() => document.hidden && poll(LISTS));
 }
 
 export const findProblem = place => problems.get(place);

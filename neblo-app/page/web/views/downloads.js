@@ -4,7 +4,7 @@ import { listParts } from '../albums.js';
 import { post } from '../api.js';
 import { h } from '../dom.js';
 import { findKind, formatDuration, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, listen, poll, state } from '../state.js';
+import { act, findProblem, listen, read, state } from '../state.js';
 import { texts } from '../texts.js';
 import { STEP, askFirst, button, empty, facts, fileName, heading, icon, iconButton, moreOnScroll, problemAt, row, showProblem } from '../widgets.js';
 
@@ -17,7 +17,8 @@ const NOTICE_FOR = 6000;
 /** Wishes in one request. The node limits its length. */
 const AT_ONCE = 200;
 /** Milliseconds between the first polls after a new download. A small one ends long before the usual poll. */
-const EARLY_POLLS = [50, 100, 200, 300, 300, 300, 300, 400];
+const EARLY_POLLS = [5, 5, 10, 10, 20, 20, 30, 40, 50, 60, 80, 100, 120, 150, 200, 250, 300, 400];
+const DOWNLOADS = ['wishes', 'transfers'];
 /** Kinds that the page offers to open. For all others it shows the folder. */
 const OPENED = ['photo', 'video', 'music', 'document'];
 
@@ -69,9 +70,11 @@ export function findTransfer({ root, folderRoot, path }) {
 
 async function pollEarly() {
   for (const pause of EARLY_POLLS) {
-    if (countActive() === 0) return;
+    // A download that has just begun may be missing from both answers, so one idle poll proves nothing.
+    const wasIdle = countActive() === 0;
     await new Promise(resume => setTimeout(resume, pause));
-    await poll(false);
+    await read(DOWNLOADS);
+    if (wasIdle && countActive() === 0) return;
   }
 }
 
@@ -79,7 +82,7 @@ async function pollEarly() {
 export async function download(targets, follow = false) {
   await act('download', async () => {
     for (let at = 0; at < targets.length; at += AT_ONCE) await post('/v1/wishes', { targets: targets.slice(at, at + AT_ONCE), follow });
-  });
+  }, missing.size ? [...DOWNLOADS, 'transfers/missing'] : DOWNLOADS);
   pollEarly();
   return !findProblem('download');
 }

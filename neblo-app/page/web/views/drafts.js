@@ -6,7 +6,7 @@ import { post, postFiles, put, stream } from '../api.js';
 import { h } from '../dom.js';
 import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, isRunning, nameNetwork, redraw, state, waitUntilReady } from '../state.js';
+import { act, findProblem, isRunning, nameNetwork, readPublication, redraw, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
 import { STEP, button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
 
@@ -51,7 +51,9 @@ export function addDrafts(sources) {
   for (const source of sources[0].path ? sources : gatherPictures(sources)) {
     const draft = { ...source, place: `draft-${++count}`, request: new AbortController(), done: 0, total: 0, chosen: {} };
     drafts.push(draft);
-    queue(() => act(draft.place, async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)))));
+    const prepare = async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)));
+    // Only a path or a folder can replace a publication, and so needs the current list.
+    queue(() => act(draft.place, prepare, draft.path || draft.isFolder ? ['publications'] : []));
   }
   location.hash = '#share';
   redraw();
@@ -131,20 +133,23 @@ function publish(draft) {
   const options = { path, name: (!path && findEarlier(draft)?.name) || name.trim(), unlisted, follow, no_clean: !clean, no_copies: !copies && !unlisted, replace: true, add, ...endings };
   if (later || 'later' in draft.chosen) options.later = later;
   if (clean && (findEarlier(draft) || 'keepTime' in draft.chosen)) options.keep_time = keepTime;
+  const changes = findEarlier(draft) ? ['publications'] : [];
   draft.isSharing = true;
   return act(draft.place, async () => {
     if (!path && !add && findEarlier(draft)) await confirmLoss({ replace: { draft: draft.id, name: options.name } });
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);
     await queue(async () => {
-      for await (const { event, message, done, total } of stream(path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
+      for await (const { event, message, done, total, link } of stream(path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
         // There is one for each file. The next poll draws it.
         if (event === 'hashing') Object.assign(draft, { done, total });
         if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
+        // It is shared even if this fails. The next list then has it.
+        if (event === 'published' && !changes.length) await readPublication(link).catch(() => {});
       }
     });
     drafts = drafts.filter(it => it !== draft);
-  }).finally(() => ((draft.isSharing = false), redraw()));
+  }, changes).finally(() => ((draft.isSharing = false), redraw()));
 }
 
 function discard(draft) {

@@ -35,14 +35,27 @@ let isNarrowing = false;
 let asked = null;
 let refreshAt = 0;
 let listProblem = null;
-let ownRoots = '';
+/** The user's publications, and their roots. */
+let own = { publications: null, roots: new Set() };
+/** Those roots at the last search for everything. */
+let searchedRoots = null;
 let isNew = () => false;
 let readyAt = null;
 /** The items that are shown, and what they were made of. */
 let shown = { from: [] };
 
 export const countNew = () => everything?.hits.filter(hit => isNew(hit.root) && !isOwn(hit)).length;
-const isOwn = hit => !hit.inside && state.publications.some(it => it.root === hit.root);
+const isOwn = hit => !hit.inside && listOwnRoots().has(hit.root);
+
+/** Returns the same set while the roots are the same. */
+function listOwnRoots() {
+  if (own.publications !== state.publications) {
+    const roots = new Set(state.publications.map(it => it.root));
+    const isSame = roots.size === own.roots.size && [...roots].every(root => own.roots.has(root));
+    own = { publications: state.publications, roots: isSame ? own.roots : roots };
+  }
+  return own.roots;
+}
 
 async function search(query, options) {
   const answer = { query, hits: [], isCut: false };
@@ -101,9 +114,8 @@ listen('poll', () => {
   // Leaders are asked only while the user looks.
   const isLooking = ['', '#look'].includes(location.hash);
   if (!state.status || state.status.is_new || !(isLooking || everything?.isAtHome) || refreshAt === Infinity) return;
-  const roots = state.publications.map(it => it.root).join();
-  if (performance.now() >= refreshAt || roots !== ownRoots || (!wasReady && readyAt !== null)) refresh();
-  ownRoots = roots;
+  if (performance.now() >= refreshAt || listOwnRoots() !== searchedRoots || (!wasReady && readyAt !== null)) refresh();
+  searchedRoots = listOwnRoots();
 });
 
 function describeHit(hit) {
@@ -122,7 +134,7 @@ function describeHit(hit) {
 }
 
 function listItems(query) {
-  const from = [everything, asked, narrowed, typed, query, ownRoots];
+  const from = [everything, asked, narrowed, typed, query, listOwnRoots()];
   if (from.some((it, nth) => it !== shown.from[nth])) {
     const parts = fold(typed).split(/\s+/).filter(Boolean);
     const listed = everything.hits.filter(hit => parts.every(part => hit.words.includes(part)));

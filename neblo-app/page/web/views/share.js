@@ -4,7 +4,7 @@ import { post, stream } from '../api.js';
 import { h } from '../dom.js';
 import { makeAlbum, readChosen } from '../dropping.js';
 import { findKind, formatDate, formatSentence, formatSize } from '../format.js';
-import { act, state } from '../state.js';
+import { act, readPublication, state } from '../state.js';
 import { texts } from '../texts.js';
 import { STEP, askFirst, button, facts, fileName, heading, icon, linkTools, moreOnScroll, problemAt, row } from '../widgets.js';
 import { choosePath } from './chooser.js';
@@ -38,6 +38,7 @@ function addChosen(event) {
 
 async function unpublish(link, later) {
   stillKept = stillKept.concat((await post('/v1/unpublish', { target: link, later })).still_kept ?? []);
+  await readPublication(link);
 }
 
 function stillKeptNotice() {
@@ -62,7 +63,7 @@ function publicationRow(publication) {
   const [kind, place] = [findKind(name, publication.collection), `publication ${link}`];
   const tools = linkTools(publication.follow_link ?? publication.share_link, name);
   const question = publication.is_dropped ? words.stopDropped : words.stopQuestion;
-  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, orders: { unpublish: [link] }, work: () => act(place, () => unpublish(link, later)) });
+  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, orders: { unpublish: [link] }, work: () => act(place, () => unpublish(link, later), ['status']) });
   const stop = publication.later ? askToStop(place, words.stopLater, words.stopLaterNote, true) : askToStop(place, words.stop, '');
   const stopNow = publication.later ? askToStop(`${place} now`, words.stopNow, words.stopNowNote, false) : null;
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
