@@ -113,8 +113,12 @@ class Api(SocketCaller):
         with carrier, response:
             return response.read()
 
-    def post(self, name: str, text: str) -> None:
-        self.call("topics/post", {"topic": name, "payload": b64encode(text.encode()).decode()})
+    def post(self, name: str, text: str) -> str:
+        receipt = self.call("topics/post", {"topic": name, "payload": b64encode(text.encode()).decode()})
+        return receipt["withdrawal_token"]
+
+    def withdraw(self, name: str, text: str) -> None:
+        self.call("topics/withdraw", {"topic": name, "withdrawal_token": text})
 
     def list_posts(self, name: str) -> list[str]:
         events = self.follow("topics/list", {"topic": name})

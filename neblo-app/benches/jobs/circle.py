@@ -72,8 +72,9 @@ class Circle:
         self.inputs = inputs
         # The separate files that the caller has published.
         self.published: list[Path] = []
-        # A topic for each number of posts.
-        self.topics: dict[int, str] = {}
+        # The caller's latest topic, and the tokens that withdraw its posts.
+        self.topic = ""
+        self.tokens: list[str] = []
 
     @classmethod
     def start(cls, inputs: Inputs, embeds: bool) -> Self:

@@ -273,25 +273,38 @@ def make_thumbnails_with_vips(trial: Trial) -> None:
 
 @job("post", 2, "notes", Scene.PROGRAMS, *PROGRAMS)
 def post(trial: Trial) -> None:
-    topic = trial.inputs.draw_word()
+    circle = trial.circle
+    circle.topic = trial.inputs.draw_word()
     notes = [trial.inputs.draw_word() for _ in range(trial.size)]
     with trial.measure():
-        for note in notes:
-            trial.caller.run("post", name=topic, text=note)
-    wait_until(lambda: sorted(trial.circle.far.api.list_posts(topic)) == sorted(notes))
-    trial.circle.topics[trial.size] = topic
+        circle.tokens = [trial.caller.run("post", name=circle.topic, text=note) for note in notes]
+    wait_until(lambda: sorted(circle.far.api.list_posts(circle.topic)) == sorted(notes))
+
+
+def fill_topic(trial: Trial) -> str:
+    """Returns a topic with as many posts as the job's size."""
+    if len(trial.circle.tokens) != trial.size:
+        post(Trial(trial.circle, trial.caller, trial.inputs, trial.size))
+    return trial.circle.topic
 
 
 @job("list posts", 2, "notes", Scene.PROGRAMS, *PROGRAMS)
 def list_posts(trial: Trial) -> None:
-    if trial.size not in trial.circle.topics:
-        post(Trial(trial.circle, trial.caller, trial.inputs, trial.size))
-    topic = trial.circle.topics[trial.size]
+    topic = fill_topic(trial)
     wait_until(lambda: len(trial.caller.run("list_posts", name=topic)) == trial.size)
     for _ in range(SAMPLES):
         with trial.measure():
             notes = trial.caller.run("list_posts", name=topic)
         assert len(set(notes)) == trial.size
+
+
+@job("withdraw posts", 2, "notes", Scene.PROGRAMS, *PROGRAMS)
+def withdraw(trial: Trial) -> None:
+    topic = fill_topic(trial)
+    with trial.measure():
+        while trial.circle.tokens:
+            trial.caller.run("withdraw", name=topic, text=trial.circle.tokens.pop())
+    wait_until(lambda: not trial.circle.far.api.list_posts(topic))
 
 
 def dial(trial: Trial, answer: Callable[..., None]) -> None:
@@ -414,6 +427,6 @@ for title, size, unit, preparation, verb in [
     ("ask on the ring", 100, "requests", None, "ask"),
     ("put into the store", 100, "values", None, "put"),
     ("read from the store", 100, "values", "put", "read_values"),
-    ("gossip", 2, "messages", None, "gossip"),
+    ("gossip", 20, "messages", None, "gossip"),
 ]:
     job(title, size, unit, Scene.SWARMS, "framework")(partial(run_in_swarms, preparation, verb))

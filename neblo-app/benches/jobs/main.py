@@ -2,7 +2,7 @@
 
 Five nodes with default settings form a circle on loopback, each in a process of its own. Their files are in TMPDIR.
 One calls, one answers, and none of the two leads. The inputs follow from the seed, and each job checks its result.
-Preparations and checks are not timed. A job on one item is timed five times, and the median counts.
+Preparations and checks are not timed. A short job is timed several times, and the median counts.
 
 The interfaces:
   command     the program. Its streams go through a port of `neblo connect`
@@ -123,7 +123,7 @@ class Runner:
                         caller = caller or stack.enter_context(start_caller(interface, self.circle))
                     with limit_time(self.options.deadline):
                         trial = Trial(self.circle, caller, self.inputs, size)
-                        job.run(trial)
+                        job.take_samples(trial)
                     self.table.add(job, interface, trial)
                 except (Exception, Overdue) as error:
                     self.table.add_failure(job, interface, f"at {size} {job.unit}: {describe(error)}")

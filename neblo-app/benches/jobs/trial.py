@@ -2,6 +2,7 @@
 
 import os
 import re
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -11,6 +12,10 @@ from pathlib import Path
 from callers import Caller
 from circle import Circle
 from inputs import Inputs
+
+# A job that is over sooner runs again, until it has so many samples.
+SHORT_SECONDS = 0.25
+SHORT_SAMPLES = 3
 
 
 def read_memory(process_id: int, key: str) -> int:
@@ -77,6 +82,14 @@ class Job:
     scene: Scene
     interfaces: tuple[str, ...]
     run: Callable[[Trial], None]
+
+    def take_samples(self, trial: Trial) -> None:
+        """In the other scenes, a second run would change the sizes of later jobs."""
+        end = time.monotonic() + SHORT_SECONDS
+        self.run(trial)
+        if self.scene in (Scene.FILES, Scene.PROGRAMS):
+            while len(trial.seconds) < SHORT_SAMPLES and time.monotonic() < end:
+                self.run(trial)
 
     def is_on_one_item(self) -> bool:
         return self.unit == "others"
