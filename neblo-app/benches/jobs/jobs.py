@@ -427,6 +427,7 @@ for title, size, unit, preparation, verb in [
     ("ask on the ring", 100, "requests", None, "ask"),
     ("put into the store", 100, "values", None, "put"),
     ("read from the store", 100, "values", "put", "read_values"),
-    ("gossip", 20, "messages", None, "gossip"),
+    # Five exits take 40 messages at once, and then five in a second.
+    ("gossip", 2, "messages", None, "gossip"),
 ]:
     job(title, size, unit, Scene.SWARMS, "framework")(partial(run_in_swarms, preparation, verb))
