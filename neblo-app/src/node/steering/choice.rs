@@ -31,8 +31,10 @@ const TRICKLE_RATE: u64 = 48 * 1024;
 const PATIENCE: u64 = 4;
 /// Streams that may share a slow relay. A download that gets such a share may be as fast as its own path allows.
 const STREAMS_PER_RELAY: u64 = 4;
-/// Bytes by which a download that has caught up seems to lag. It counts a window only once that is whole.
-const MAX_UNDER_WAY: u64 = 512 * 1024;
+/// A download counts a window only once that is whole, and a window may take this long. So one that has caught up seems to lag.
+const WINDOW_SECONDS: u64 = 4;
+/// Bytes by which it may seem to lag at any rate.
+const LEAST_UNDER_WAY: u64 = 512 * 1024;
 /// A download that ends sooner stays where it is. A move loses the bytes under way.
 const MOVE_FROM_SECONDS: u64 = 5;
 /// Seconds that a download waits for a keeper that catches up. Within these bounds, it is a third of the time that it would still need.
@@ -131,6 +133,8 @@ struct KeeperRecord {
     letdowns: u32,
     /// Its rate, if the download has left it for that.
     slow_rate: Option<u64>,
+    /// Bytes from its growing copy.
+    received: u64,
 }
 
 #[derive(Debug, Default)]
@@ -234,6 +238,10 @@ impl SourceChoice {
     pub(super) fn record_sample(&mut self, sample: Sample) {
         self.received = self.received.saturating_add(sample.bytes);
         self.sample.add(sample);
+        if let Source::Growing(keeper) = self.current {
+            let record = self.keepers.entry(keeper).or_default();
+            record.received = record.received.saturating_add(sample.bytes);
+        }
     }
 
     pub(super) fn record_end(&mut self, ending: Ending, now: Instant) {
@@ -290,8 +298,10 @@ impl SourceChoice {
                 return Step::Stay;
             }
             // A growing copy is no faster than its share of the publisher's path. Only its keeper can tell whether that is the reason.
-            let may_wait_for_publisher = self.current != Source::Listed && rate >= TRICKLE_RATE / PATIENCE;
-            return if may_wait_for_publisher { Step::Ask(keeper) } else { self.leave(keeper, now) };
+            if self.current != Source::Listed && rate >= TRICKLE_RATE / PATIENCE {
+                return Step::Ask(keeper);
+            }
+            return self.leave(keeper, !self.may_have_lost_publisher(keeper), now);
         }
         self.publisher_rate = rate.or(self.publisher_rate);
         if !takes_longer(MOVE_FROM_SECONDS, self.publisher_rate.unwrap_or(TRICKLE_RATE)) {
@@ -310,10 +320,16 @@ impl SourceChoice {
             .map_or(Step::Stay, |keeper| Step::Ask(*keeper))
     }
 
-    /// Moves from a slow keeper to the publisher.
-    fn leave(&mut self, keeper: PeerId, now: Instant) -> Step {
+    /// Whether a copy that has stalled was growing well before. Its publisher may be back before the download notices the outage.
+    fn may_have_lost_publisher(&self, keeper: PeerId) -> bool {
+        let was_useful = self.keepers.get(&keeper).is_some_and(|record| record.received >= USEFUL_BYTES);
+        self.current == Source::Growing(keeper) && was_useful
+    }
+
+    /// Moves from a keeper to the publisher. If the keeper `is_slow` itself, the download returns only while the publisher is no faster.
+    fn leave(&mut self, keeper: PeerId, is_slow: bool, now: Instant) -> Step {
         self.avoid(keeper, 1, now);
-        self.keepers.entry(keeper).or_default().slow_rate = Some(self.keeper_rate);
+        self.keepers.entry(keeper).or_default().slow_rate = is_slow.then_some(self.keeper_rate);
         self.publisher_rate = None;
         self.next = Some(Source::Publisher);
         Step::Move
@@ -336,17 +352,15 @@ impl SourceChoice {
     /// Takes the answer of a keeper: the bytes that it lacks. Both fetch in the same order, so that tells who is ahead.
     pub(super) fn record_answer(&mut self, keeper: PeerId, lacking: Option<u64>, remaining: u64, now: Instant) -> Step {
         if self.current == Source::Growing(keeper) {
+            let Some(lacking) = lacking else { return self.leave(keeper, !self.may_have_lost_publisher(keeper), now) };
             // A keeper that passes on all that it gets waits for the publisher's path. A trial would only take bytes from that.
-            let is_caught_up = lacking.is_some_and(|lacking| remaining <= lacking.saturating_add(MAX_UNDER_WAY));
+            let under_way = self.keeper_rate.saturating_mul(WINDOW_SECONDS).max(LEAST_UNDER_WAY);
+            let is_caught_up = remaining <= lacking.saturating_add(under_way);
             if is_caught_up && !self.is_out_of_patience(remaining) {
                 return Step::Stay;
             }
-            let step = self.leave(keeper, now);
-            if is_caught_up {
-                // Its rate was only its share of that path, which grows as other downloads move to it.
-                self.keepers.entry(keeper).or_default().slow_rate = None;
-            }
-            return step;
+            // Its rate was then only its share of that path, which grows as other downloads move to it.
+            return self.leave(keeper, !is_caught_up, now);
         }
         // The keeper gets at least this download's share of the publisher's path, beside its own.
         let keeper_rate = self.publisher_rate.unwrap_or_default().saturating_mul(2);

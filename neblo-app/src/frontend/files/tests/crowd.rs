@@ -122,7 +122,8 @@ fn an_album_leaves_the_publisher_once_although_she_restarts() {
     const LAST: usize = FRIENDS.end - 1;
     /// Ten albums' worth at 300 kB/s.
     const LONG_CROSSING: Duration = Duration::from_secs(40);
-    neblo_testing::run_seeds(1..=4, async |net| {
+    // The seed is also her absence in seconds. After a short one, she is back before any download has noticed.
+    neblo_testing::run_seeds([4, 7, 10, 13], async |net| {
         let mut circle = Circle::start(&net, &[(LAST, "upload_rate = \"300 kB/s\"")]).await;
         circle.keep(KEEPER, 100_000_000).await;
         circle.settle().await;
@@ -135,7 +136,7 @@ fn an_album_leaves_the_publisher_once_although_she_restarts() {
         let restarting = async {
             net.advance(LONG_CROSSING / 8).await;
             publisher.leave().await;
-            net.advance(Duration::from_secs(10)).await;
+            net.advance(Duration::from_secs(net.seed())).await;
             let data = circle.locate(&format!("node-{LAST}"));
             (
                 start_member(&net, &circle.machines[LAST], &data, circle.codes.last().map(String::as_str)).await,

@@ -141,6 +141,33 @@ fn an_outage_of_the_publisher_excuses_a_silent_keeper_but_no_liar() {
 }
 
 #[test]
+fn a_download_returns_to_a_useful_copy_that_has_stalled_although_it_has_met_no_outage() {
+    for was_useful in [true, false] {
+        let mut download = Download::begin();
+        if was_useful {
+            assert_eq!(download.run(MB, 20 * MB), Step::Stay);
+        }
+        assert_eq!(download.run(0, 20 * MB), Step::Move);
+        assert_eq!(download.choose(), Source::Publisher);
+        assert_eq!(download.run(MB / 2, 15 * MB) == Step::Ask(download.keeper), was_useful);
+    }
+
+    let mut download = Download::begin();
+    assert_eq!(download.run(MB / 10, 20 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.choice.record_answer(download.keeper, None, 20 * MB, download.now), Step::Move);
+    assert_eq!(download.choose(), Source::Publisher);
+    assert_eq!(download.run(MB / 2, 15 * MB), Step::Ask(download.keeper), "the keeper's job had ended");
+}
+
+#[test]
+fn a_long_window_under_way_is_no_lag() {
+    let mut download = Download::begin();
+    assert_eq!(download.run(MB / 3, 20 * MB), Step::Ask(download.keeper));
+    assert_eq!(download.answer(19 * MB, 20 * MB), Step::Stay);
+    assert_eq!(download.answer(18 * MB, 20 * MB), Step::Move);
+}
+
+#[test]
 fn a_few_seconds_with_little_data_start_no_trial() {
     let mut download = Download::begin();
     for bytes in [MB / 10, MB] {
