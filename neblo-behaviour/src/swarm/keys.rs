@@ -6,14 +6,13 @@ use chacha20::XChaCha20;
 use chacha20::cipher::{KeyIvInit, StreamCipher};
 use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
+use curve25519_dalek::MontgomeryPoint;
 use libp2p_identity::{Keypair, PeerId, PublicKey};
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::cost::JoinCost;
 use neblo_protocol::seal::{ENCRYPTION_OVERHEAD, Keys, LAYER, LAYER_PLAIN, SEAL_OVERHEAD};
 use rand::Rng;
 use snow::Builder;
-use snow::params::DHChoice;
-use snow::resolvers::{CryptoResolver, DefaultResolver};
 
 use super::clock::Clock;
 use super::proof_of_work::JoinProofs;
@@ -49,15 +48,6 @@ impl SwarmKeys {
             Err(_) => rand::random(),
         }
     }
-}
-
-fn public(secret: &[u8; 32]) -> [u8; 32] {
-    let mut public = [0; 32];
-    if let Some(mut dh) = DefaultResolver.resolve_dh(&DHChoice::Curve25519) {
-        dh.set(secret);
-        public.copy_from_slice(dh.pubkey());
-    }
-    public
 }
 
 impl fmt::Debug for SwarmKeys {
@@ -97,15 +87,11 @@ impl Keys<PeerId> for SwarmKeys {
     }
 
     fn public(&self, secret: &[u8; 32]) -> [u8; 32] {
-        public(secret)
+        MontgomeryPoint::mul_base_clamped(*secret).to_bytes()
     }
 
     fn agree(&self, secret: &[u8; 32], public: &[u8; 32]) -> Option<[u8; 32]> {
-        let mut dh = DefaultResolver.resolve_dh(&DHChoice::Curve25519)?;
-        dh.set(secret);
-        let mut shared = [0; 32];
-        dh.dh(public, &mut shared).ok()?;
-        Some(shared)
+        Some(MontgomeryPoint(*public).mul_clamped(*secret).to_bytes())
     }
 
     /// Seals `plain` with an ephemeral key from the operating system.

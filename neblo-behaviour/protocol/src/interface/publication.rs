@@ -42,7 +42,7 @@ pub struct Announcement {
 impl Announcement {
     /// The publication's X25519 key, as a [`Hit`] holds it.
     pub fn key(&self) -> [u8; 32] {
-        x25519_dalek::x25519(self.secret, x25519_dalek::X25519_BASEPOINT_BYTES)
+        curve25519_dalek::MontgomeryPoint::mul_base_clamped(self.secret).to_bytes()
     }
 
     /// The publication's id, which streams to it carry.
