@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
@@ -10,11 +11,12 @@ use http_body_util::{BodyExt, Full, Limited, StreamBody, combinators::UnsyncBoxB
 use hyper::{
     Method, Request, Response,
     body::{Bytes, Frame, Incoming},
-    client::conn::http1,
+    client::conn::http1::{self, SendRequest},
     header::HeaderValue,
 };
 use hyper_util::rt::TokioIo;
 use neblo_platform::{socket::Stream, terminal::identify_terminal};
+use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{io::AsyncRead, time::timeout};
 use tokio_util::io::ReaderStream;
@@ -40,18 +42,20 @@ const CHECK_AFTER: Duration = Duration::from_secs(5);
 
 type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
-/// Calls a running node.
+/// Calls a running node. Its clones share its connections.
 #[derive(Clone, Debug)]
 pub struct Client {
     data_dir: PathBuf,
     /// The options by which the user has selected the node.
     selection: String,
+    /// Each is free for the next request once its answer has been read.
+    connections: Arc<Mutex<Vec<SendRequest<RequestBody>>>>,
 }
 
 impl Client {
     /// A client of the node on `data_dir`, which need not run yet.
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
-        Self { data_dir: data_dir.into(), selection: String::new() }
+        Self { data_dir: data_dir.into(), selection: String::new(), connections: Arc::default() }
     }
 
     /// Repeats these options in the commands that problems suggest. Each option begins with a space.
@@ -115,13 +119,37 @@ impl Client {
     }
 
     /// Sends a request and waits for the head of its answer.
-    async fn send(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, Problem> {
+    async fn send(&self, mut request: Request<RequestBody>) -> Result<Response<Incoming>, Problem> {
+        while let Some(mut sender) = self.take_free_connection() {
+            match sender.try_send_request(request).await {
+                Ok(response) => {
+                    self.connections.lock().push(sender);
+                    return Ok(response);
+                }
+                // The request comes back if the node had closed the connection before.
+                Err(mut error) => request = error.take_message().ok_or_else(cut_off)?,
+            }
+        }
+        let mut sender = self.connect().await?;
+        let response = sender.send_request(request).await.map_err(|_| cut_off())?;
+        self.connections.lock().push(sender);
+        Ok(response)
+    }
+
+    fn take_free_connection(&self) -> Option<SendRequest<RequestBody>> {
+        let mut connections = self.connections.lock();
+        connections.retain(|sender| !sender.is_closed());
+        let free = connections.iter().position(SendRequest::is_ready)?;
+        Some(connections.remove(free))
+    }
+
+    async fn connect(&self) -> Result<SendRequest<RequestBody>, Problem> {
         let socket =
             Stream::connect(socket_path(&self.data_dir)).await.map_err(|error| no_node(&self.data_dir, &error))?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(|_| cut_off())?;
-        // The connection task ends when both sender and body are dropped. They get its errors too.
+        let (sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(|_| cut_off())?;
+        // The task ends when the sender is dropped, or an unfinished answer. They get its errors too.
         tasks::spawn(connection);
-        sender.send_request(request).await.map_err(|_| cut_off())
+        Ok(sender)
     }
 
     /// Fails unless the node answers. The system still accepts connections for a process that is suspended, or was just killed.

@@ -72,7 +72,8 @@ impl Unpublish {
             self.targets = read_input(env.out, asking, usize::MAX).await?;
         }
         let at_once = count_calls_at_once(self.targets.len());
-        let looking = run_in_order(self.targets.iter().map(|text| look_up(env, text)), at_once);
+        let usual = env.client();
+        let looking = run_in_order(self.targets.iter().map(|text| look_up(env, &usual, text)), at_once);
         let meanings: Vec<_> = env.say_if_slow(LOOKING_FOR_COPIES, looking.collect()).await;
         let mut names = Vec::new();
         for (_, meaning) in meanings.iter().flatten() {
@@ -124,7 +125,9 @@ impl Unpublish {
 }
 
 /// Finds the file, folder or service that `text` names, and its node. It changes nothing.
-async fn look_up(env: &Env, text: &str) -> Result<(Client, Meaning), Problem> {
+///
+/// All targets share the connections of the `usual` client, if the options select a node.
+async fn look_up(env: &Env, usual: &Result<Client, Problem>, text: &str) -> Result<(Client, Meaning), Problem> {
     let link = read_service(text);
     if link.is_ok() || ConnectLink::is_meant(text) {
         let link = link?;
@@ -138,8 +141,8 @@ async fn look_up(env: &Env, text: &str) -> Result<(Client, Meaning), Problem> {
     };
     let target = parse_target(own.as_deref().unwrap_or(text));
     let client = match &target {
-        Ok(Target::Link(link)) => env.client_for(&link.network)?,
-        _ => env.client()?,
+        Ok(Target::Link(link)) if usual.is_err() => env.client_for(&link.network)?,
+        _ => usual.clone()?,
     };
     let links = match target {
         Ok(target) => vec![target.to_string()],
