@@ -157,6 +157,11 @@ impl DataDir {
         self.persisted.now().remembered
     }
 
+    /// Whether the user has been warned that this network is small.
+    pub(crate) fn has_warned(&self, network: &str) -> bool {
+        self.persisted.has_warned(network)
+    }
+
     /// Changes the state. A background thread saves it if it differs.
     pub(crate) fn remember(&self, change: impl FnOnce(&mut Remembered)) {
         self.persisted.change(|state| change(&mut state.remembered));

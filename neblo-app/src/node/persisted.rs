@@ -223,6 +223,10 @@ impl PersistedState {
         self.state.lock().clone()
     }
 
+    pub(super) fn has_warned(&self, network: &str) -> bool {
+        self.state.lock().remembered.warned.contains(network)
+    }
+
     /// Changes the state. The thread saves it if it differs.
     pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state.lock();

@@ -51,8 +51,9 @@ pub(crate) struct Lease {
 
 impl Lease {
     pub(crate) fn sign(secret: [u8; 32], serial: u64, last_day: u32, metadata: &Metadata) -> Option<Self> {
-        let id = LeaseId { key: derive_key(secret), serial };
-        Some(Self { id, last_day, signature: sign(&to_keypair(secret), &write_lease(id, last_day, metadata)?) })
+        let keypair = to_keypair(secret);
+        let id = LeaseId { key: keypair.public().to_bytes(), serial };
+        Some(Self { id, last_day, signature: sign(&keypair, &write_lease(id, last_day, metadata)?) })
     }
 
     pub(crate) fn is_signed_for(&self, metadata: &Metadata) -> bool {
@@ -101,8 +102,10 @@ pub(crate) struct Revocation {
 
 impl Revocation {
     pub(crate) fn sign(secret: [u8; 32], serial: u64, last_day: u32, is_final: bool) -> Self {
-        let unsigned = Self { id: LeaseId { key: derive_key(secret), serial }, last_day, is_final, signature: [0; 64] };
-        Self { signature: sign(&to_keypair(secret), &unsigned.write_statement()), ..unsigned }
+        let keypair = to_keypair(secret);
+        let id = LeaseId { key: keypair.public().to_bytes(), serial };
+        let unsigned = Self { id, last_day, is_final, signature: [0; 64] };
+        Self { signature: sign(&keypair, &unsigned.write_statement()), ..unsigned }
     }
 
     fn write_statement(&self) -> Vec<u8> {

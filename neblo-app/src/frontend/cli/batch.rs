@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Most calls that a command has under way. They share round trips to the leader, and syncs of the database.
-const MAX_CALLS: usize = 64;
+const MAX_CALLS: usize = 128;
 /// Targets for each call under way.
 const TARGETS_PER_CALL: usize = 8;
 

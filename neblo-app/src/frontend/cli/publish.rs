@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::StreamExt;
+use indicatif::ProgressBar;
 use neblo_platform::paths::{is_pipe, is_process_path};
 use tokio::io::AsyncRead;
 
@@ -31,12 +32,12 @@ use crate::{
     },
     model::write_hint,
     problem::{Code, NextStep, Problem},
-    storage::traces::{describe_refused, list_examples},
+    storage::{
+        content::{MAX_SMALL_FILE, is_small_source},
+        traces::{describe_refused, list_examples},
+    },
     tasks,
 };
-
-/// Longer files, and folders, are published one after the other. A disk reads them fastest that way, and each shows its progress.
-const MAX_SMALL_FILE: u64 = 16 << 20;
 
 /// Publish files and folders, and print their links
 ///
@@ -156,7 +157,8 @@ enum Source {
 struct Order {
     path: PathBuf,
     options: PublishRequest,
-    is_small_file: bool,
+    /// Others are published one after the other. A disk reads them fastest that way, and each shows its progress.
+    is_small: bool,
 }
 
 impl Order {
@@ -226,13 +228,16 @@ impl Publish {
         let mut warned = BTreeSet::new();
         let mut batch = Batch::new(env.out, orders.len());
         let at_once = count_calls_at_once(orders.len());
-        for together in Vec::from_iter(orders.chunk_by(|one, next| one.is_small_file && next.is_small_file)) {
+        for together in Vec::from_iter(orders.chunk_by(|one, next| one.is_small && next.is_small)) {
             let send = |order: &Order| tasks::spawn(order.clone().send(client.clone()));
             let mut sent = run_in_order(together.iter().map(send), at_once);
             for order in together {
                 let Some(events) = sent.next().await else { break };
                 let published = async {
-                    let publication = show(env, events??, &mut warned).await?;
+                    // Among many, the links show the progress.
+                    let is_one_of_many = at_once > 1 && together.len() > 1;
+                    let bar = if is_one_of_many { ProgressBar::hidden() } else { create_bar(env.out, "reading") };
+                    let publication = show(env, bar, events??, &mut warned).await?;
                     self.print(env, client, &publication).await?;
                     done.push(publication);
                     Ok(())
@@ -267,7 +272,7 @@ impl Publish {
                 again: true,
                 ..PublishRequest::default()
             },
-            is_small_file: !listed.publication.collection && listed.publication.size <= MAX_SMALL_FILE,
+            is_small: !listed.publication.collection && listed.publication.size <= MAX_SMALL_FILE,
         };
         Ok(changed.iter().map(describe).collect())
     }
@@ -295,8 +300,11 @@ impl Publish {
             later: (self.later || self.now).then_some(self.later),
             ..PublishRequest::default()
         };
-        let describe =
-            |path: &PathBuf| Order { path: path.clone(), options: options.clone(), is_small_file: is_small_file(path) };
+        let describe = |path: &PathBuf| Order {
+            path: path.clone(),
+            options: options.clone(),
+            is_small: !is_stdin(path) && is_small_source(path),
+        };
         self.paths.iter().map(describe).collect()
     }
 
@@ -357,10 +365,6 @@ fn is_stdin(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
-fn is_small_file(path: &Path) -> bool {
-    !is_stdin(path) && path.metadata().is_ok_and(|found| found.is_file() && found.len() <= MAX_SMALL_FILE)
-}
-
 /// Opens the exact file that the user sees at `path`.
 async fn open(path: &Path) -> Result<Source, Problem> {
     if is_stdin(path) {
@@ -398,16 +402,18 @@ async fn open(path: &Path) -> Result<Source, Problem> {
 /// Shows the progress. Each warning appears once, even if it concerns several paths.
 async fn show(
     env: &Env,
+    bar: ProgressBar,
     mut events: Lines<PublishEvent>,
     warned: &mut BTreeSet<String>,
 ) -> Result<Publication, Problem> {
-    let bar = create_bar(env.out, "reading");
     let shown = loop {
         match events.next().await {
             Ok(Some(PublishEvent::Hashing { done, total })) => {
                 bar.set_length(total);
                 bar.set_position(done);
             }
+            // A tick starts a thread.
+            Ok(Some(PublishEvent::Announcing)) if bar.is_hidden() => {}
             Ok(Some(PublishEvent::Announcing)) => {
                 bar.set_message("announcing");
                 bar.enable_steady_tick(Duration::from_millis(100));

@@ -87,6 +87,9 @@ impl Context {
 
     /// Fails if the circle has no room for this computer. The node is then alone, however many are online.
     pub(in crate::node) async fn check_room(&self) -> Result<(), NodeProblem> {
+        if self.is_ready() {
+            return Ok(());
+        }
         match self.handle().details().await.unwrap_or_default().exclusion {
             Some(full @ Failure::CircleFull) => Err(failure::explain("get in", &full)),
             _ => Ok(()),
@@ -127,6 +130,9 @@ impl Context {
     /// Returns a warning if the subgroup is small, once for each network. Later, users read it in `neblo status` alone: a group of four can do
     /// nothing about it.
     pub(in crate::node) async fn check_anonymity(&self) -> Result<Option<String>, NodeProblem> {
+        if self.data.has_warned(&self.config().network) {
+            return Ok(None);
+        }
         let status = self.protocol_status().await?;
         let is_enough = status.anonymity_set >= WARN_BELOW && status.carriers >= ENOUGH_FIRST_RELAYS;
         // A leader counts the peers of the subgroup in which it will take a place.

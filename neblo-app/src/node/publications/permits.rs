@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use neblo_behaviour::Clock;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::sync::CancellationToken;
 
 use super::{deposits::MAX_DEPOSITS, reading::count_threads};
 
@@ -12,14 +13,16 @@ use super::{deposits::MAX_DEPOSITS, reading::count_threads};
 const MAX_CALLS: usize = 128;
 /// From this number on, the calls under way wait for each other.
 const MANY_CALLS: usize = 16;
-/// Longest such wait. About a dozen small files are read in this time.
-const GATHER_FOR: Duration = Duration::from_millis(20);
+/// They go on in so many groups. While one waits at each step, the others keep the processor and the network busy.
+const GROUPS: usize = 4;
+/// Longest wait for a full group. That many small files are read in this time.
+const GATHER_FOR: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(super) struct Permits {
     pub(super) publishing: Calls,
     pub(super) unpublishing: Calls,
-    /// For reading single small files. Together, they take no more memory than those of one folder.
+    /// For reading small sources. Together, they take no more memory than those of one folder.
     pub(super) reading: Semaphore,
     pub(super) depositing: Semaphore,
 }
@@ -35,17 +38,34 @@ impl Default for Permits {
     }
 }
 
+/// The step that calls take together.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SharedStep {
+    /// They share a sync.
+    Saving,
+    /// Their requests share packets. Each stays a request of its own, on the path that it would take anyway.
+    Announcing,
+}
+
+/// The calls that wait for each other.
+#[derive(Clone, Debug)]
+struct Group {
+    size: usize,
+    deadline: Instant,
+    is_full: CancellationToken,
+}
+
 /// The calls of one kind.
 #[derive(Debug)]
 pub(super) struct Calls {
     permits: Semaphore,
-    /// When the waiting ones go on.
-    gathered_at: Mutex<Option<Instant>>,
+    /// One for each [`SharedStep`].
+    groups: [Mutex<Option<Group>>; 2],
 }
 
 impl Calls {
     fn new() -> Self {
-        Self { permits: Semaphore::new(MAX_CALLS), gathered_at: Mutex::default() }
+        Self { permits: Semaphore::new(MAX_CALLS), groups: Default::default() }
     }
 
     /// Waits for room. The call counts until its permit is dropped.
@@ -53,17 +73,25 @@ impl Calls {
         self.permits.acquire().await.ok()
     }
 
-    /// Waits a moment if many calls are under way, so that they go on together. They then share syncs, and packets to the leader.
-    pub(super) async fn gather(&self, clock: &Clock) {
-        if MAX_CALLS.saturating_sub(self.permits.available_permits()) >= MANY_CALLS {
-            clock.sleep_until(self.choose_time(clock.now())).await;
+    /// Waits a moment if many calls are under way, so that they take a step together.
+    pub(super) async fn gather(&self, step: SharedStep, clock: &Clock) {
+        let under_way = MAX_CALLS.saturating_sub(self.permits.available_permits());
+        if under_way >= MANY_CALLS {
+            let group = self.join_group(step, under_way / GROUPS, clock.now());
+            let _is_late = clock.timeout_at(group.deadline, group.is_full.cancelled()).await;
         }
     }
 
-    fn choose_time(&self, now: Instant) -> Instant {
-        let mut gathered_at = self.gathered_at.lock();
-        gathered_at.take_if(|time| *time <= now);
-        *gathered_at.get_or_insert(now + GATHER_FOR)
+    fn join_group(&self, step: SharedStep, full_size: usize, now: Instant) -> Group {
+        let mut open = self.groups[step as usize].lock();
+        open.take_if(|group| group.deadline <= now || group.is_full.is_cancelled());
+        let begin = || Group { size: 0, deadline: now + GATHER_FOR, is_full: CancellationToken::new() };
+        let group = open.get_or_insert_with(begin);
+        group.size += 1;
+        if group.size >= full_size {
+            group.is_full.cancel();
+        }
+        group.clone()
     }
 }
 
@@ -78,14 +106,16 @@ mod tests {
         neblo_testing::run(async |net| {
             let calls = Calls::new();
             let run = async |delay: u64| {
-                let (_permit, began) = (calls.begin().await, net.elapsed());
+                let began = net.elapsed();
                 net.clock().sleep(Duration::from_millis(delay)).await;
-                calls.gather(net.clock()).await;
-                net.elapsed() - began
+                calls.gather(SharedStep::Saving, net.clock()).await;
+                (net.elapsed() - began).as_millis()
             };
-            assert!(join_all([run(0), run(5)]).await.iter().all(|time| *time < GATHER_FOR));
-            let times = join_all((0..MANY_CALLS as u64).map(|number| run(1 + number / 2))).await;
-            assert!(times.iter().all(|time| *time == times[0] && *time >= GATHER_FOR), "{times:?}");
+            let _few = join_all((1..MANY_CALLS).map(|_| calls.begin())).await;
+            assert_eq!(join_all([0, 5].map(run)).await, [0, 5]);
+            let _one_more = calls.begin().await;
+            let late = 10 + GATHER_FOR.as_millis();
+            assert_eq!(join_all([1, 2, 3, 8, 10, 20].map(run)).await, [8, 8, 8, 8, late, late]);
         });
     }
 }

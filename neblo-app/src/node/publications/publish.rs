@@ -19,7 +19,8 @@ use super::{
     ledger::{Choices, Ending, Event, Lessor, Situation, Version},
     listing::{Look, add_cleaning},
     new_versions::describe_busy,
-    reading::{KnownFiles, MAX_READ_AHEAD, Reader, Treatment},
+    permits::SharedStep,
+    reading::{KnownFiles, Reader, Treatment},
     replacement::choose_ending,
     scan::Scan,
     source::Source,
@@ -32,7 +33,7 @@ use crate::{
     node::{failure, publications::Publications, run_blocking},
     problem::{Code, NextStep, NodeProblem},
     storage::{
-        content::{Extras, MAX_CONTENT_LEN, Root},
+        content::{Extras, MAX_CONTENT_LEN, Root, is_small_source},
         deletion::{Sighting, SourceFiles},
         mount::DriveLocation,
         store::{Details, Entry, Publication, PublicationRow, PublicationState, StoreError},
@@ -55,8 +56,8 @@ struct Job {
     metadata: Metadata,
     earlier: Versions,
     cleaned: Option<Cleaned>,
-    /// Whether it is one of the user's files, and soon read. Thousands of those may come at once.
-    is_small_file: bool,
+    /// Whether it is one of the user's sources, and soon read. Thousands of those may come at once.
+    is_small: bool,
 }
 
 /// The cleaning of data that the node has received. It comes before they are read.
@@ -80,15 +81,7 @@ impl Job {
 
     /// Publishes data that the node has received. It has no earlier versions.
     fn for_copy(path: PathBuf, options: PublishRequest, metadata: Metadata) -> Self {
-        Self {
-            path,
-            real_path: None,
-            options,
-            metadata,
-            earlier: Versions::default(),
-            cleaned: None,
-            is_small_file: false,
-        }
+        Self { path, real_path: None, options, metadata, earlier: Versions::default(), cleaned: None, is_small: false }
     }
 }
 
@@ -122,9 +115,9 @@ impl Publications {
                 let (metadata, file) = create_metadata(&options)?;
                 publications.check_losses_are_proven(&earlier, &options)?;
                 options.file = Some(file);
-                let is_small_file = path.metadata().is_ok_and(|found| found.is_file() && found.len() <= MAX_READ_AHEAD);
+                let is_small = is_small_source(&path);
                 let real_path = Some(real_path);
-                Ok((Job { path, real_path, options, metadata, earlier, cleaned: None, is_small_file }, kept))
+                Ok((Job { path, real_path, options, metadata, earlier, cleaned: None, is_small }, kept))
             }
         });
         let (job, kept) = checking.await?;
@@ -300,7 +293,7 @@ impl Publications {
             None => 0,
         };
         let (publications, sender, at) = (self.clone(), events.clone(), job.path.clone());
-        let permit = if job.is_small_file { Some(self.permits.reading.acquire().await) } else { None };
+        let permit = if job.is_small { Some(self.permits.reading.acquire().await) } else { None };
         let read = self.node.run_in(&at, move || publications.read_source(job, highest, &sender)).await;
         drop(permit);
         let Some(Prepared { version, mut source, sighting }) = read? else { return Ok(None) };
@@ -309,10 +302,11 @@ impl Publications {
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
-        self.permits.publishing.gather(self.node.clock()).await;
+        self.permits.publishing.gather(SharedStep::Saving, self.node.clock()).await;
         let reserving =
             self.executor.run(scope, move |turn| Ok((turn.reserve_key(&version, &source.entries)?, version, source)));
         let (new_key, mut version, source) = reserving.await?;
+        self.permits.publishing.gather(SharedStep::Announcing, self.node.clock()).await;
         // Each early return drops the offer, which withdraws it.
         let slot = self.executor.begin(&version, &source.entries).map_err(cannot)?;
         for rows in &slot.offers {
@@ -349,7 +343,9 @@ impl Publications {
                 return Err(NodeProblem::new(Code::NotFound, "it was unpublished while the node read it"));
             }
             // The one with the same name loses its key and its lease.
-            for same in store.publications_named(&now.publication.metadata.root, now.name())? {
+            let namesakes = store.publications_named(&now.publication.metadata.root, now.name())?;
+            let earlier = namesakes.first().cloned();
+            for same in namesakes {
                 contents.release(&same, store.roots_of(same.row)?);
                 let (row, before) = (same.row, Version::read(store, same));
                 let ending = (!before.may_stand_in_for(&now)).then(|| choose_ending(&before, &now));
@@ -359,7 +355,7 @@ impl Publications {
                 turn.apply(row, Event::Ended(ending))?;
             }
             details.lease = now.lessor.as_ref().map(Lessor::encode);
-            let (row, earlier) = save_publication(turn, now.publication, &source.entries, &details)?;
+            let row = save_publication(turn, now.publication, earlier.as_ref(), &source.entries, &details)?;
             turn.insert(row, slot).map(|()| (row, earlier))
         });
         let (row, earlier) = saving.await?;
@@ -458,7 +454,13 @@ impl Publications {
             Kind::File => vec![""],
             Kind::Collection => source.entries.iter().map(|file| file.name.as_str()).collect(),
         };
-        let sighting = Sighting::take(&SourceFiles { path, names }, self.node.store().mark());
+        let (files, database) = (SourceFiles { path, names }, self.node.store().mark());
+        let sighting = match &place {
+            Some(place) if read_from == *path && !path.is_symlink() => {
+                Sighting::take_at(place.clone(), &files, database)
+            }
+            _ => Sighting::take(&files, database),
+        };
         let publication = Publication {
             row: 0,
             metadata,
@@ -526,16 +528,16 @@ fn check_file(options: &PublishRequest, read: Option<FileId>) -> Result<(), Node
         .advise("check who can write to its folder, then publish it again"))
 }
 
-/// Saves a publication in place of an earlier one with the same content and name, which it returns. It remembers the earlier path.
+/// Saves a publication in place of the `earlier` one with the same content and name. It remembers the earlier path.
 pub(super) fn save_publication(
     turn: &Turn<'_>,
     mut now: Publication,
+    earlier: Option<&Publication>,
     entries: &[Entry],
     details: &Details,
-) -> Result<(PublicationRow, Option<Publication>), StoreError> {
+) -> Result<PublicationRow, StoreError> {
     let store = turn.node().store();
-    let earlier = store.publications_named(&now.metadata.root, &now.metadata.name)?.into_iter().next();
-    if let Some(earlier) = &earlier {
+    if let Some(earlier) = earlier {
         now.row = earlier.row;
         now.copy = if earlier.path == now.path { earlier.copy.clone() } else { Some(earlier.path.clone()) };
         // A cleaned copy and its original never stand in for each other.
@@ -543,7 +545,7 @@ pub(super) fn save_publication(
             now.copy = None;
         }
     }
-    Ok((store.put_with_details(&now, entries, details)?, earlier))
+    store.put_with_details(&now, entries, details)
 }
 
 #[cfg(all(test, unix))]

@@ -9,7 +9,7 @@ use neblo_platform::{file_id::identify, memory::measure_memory};
 
 use super::scan::{Scan, ScannedFile};
 use crate::storage::{
-    content::{ContentError, Fingerprint, Hashed, Outboards, Stamp},
+    content::{ContentError, Fingerprint, Hashed, MAX_SMALL_FILE, Outboards, Stamp, is_small_folder},
     store::Entry,
     traces::{self, Cleaner, Cleaning},
 };
@@ -20,8 +20,6 @@ const MAX_THREADS: usize = 4;
 const MEMORY_FOR_THREAD: u64 = 1 << 30;
 /// Files that each of them may be ahead.
 const AHEAD: usize = 16;
-/// Longer files are read one after the other. Cleaning may hold several times their size in memory, and each reports its own progress.
-pub(super) const MAX_READ_AHEAD: u64 = 16 << 20;
 
 /// Progress is reported after so many bytes. Each file counts as at least `LEAST_WORK` of them.
 const REPORT_EVERY: u64 = 16 << 20;
@@ -108,7 +106,7 @@ impl<'a> Reader<'a> {
 
     /// Lets `work` take the readings of a folder's files, in the order of their names.
     pub(super) fn read_folder<T>(&self, scan: &Scan, work: impl FnOnce(Readings<'_>) -> T) -> T {
-        let threads = count_threads();
+        let threads = if is_small_folder(scan.files().count(), scan.measure()) { 0 } else { count_threads() };
         thread::scope(|scope| {
             let mut queues = Vec::new();
             for first in 0..threads {
@@ -133,14 +131,14 @@ pub(super) fn count_threads() -> usize {
 }
 
 fn is_read_ahead(file: &ScannedFile<'_>) -> bool {
-    file.stamp.is_some_and(|stamp| stamp.len <= MAX_READ_AHEAD)
+    file.stamp.is_some_and(|stamp| stamp.len <= MAX_SMALL_FILE)
 }
 
 /// The readings of a folder's files. Dropping it ends the threads.
 pub(super) struct Readings<'a> {
     reader: &'a Reader<'a>,
     files: Box<dyn Iterator<Item = ScannedFile<'a>> + 'a>,
-    /// The first has the next file that was read ahead.
+    /// The first has the next file that was read ahead. A small folder has none.
     queues: Vec<Receiver<Result<Reading, ContentError>>>,
     /// Bytes of the files that were taken.
     done: u64,
@@ -151,7 +149,7 @@ impl<'a> Readings<'a> {
     pub(super) fn take_next(&mut self, progress: Progress<'_>) -> Result<(ScannedFile<'a>, Reading), ContentError> {
         let file = self.files.next().ok_or(ContentError::Cancelled)?;
         let (before, len) = (self.done, file.stamp.map_or(0, |stamp| stamp.len));
-        let reading = if is_read_ahead(&file) {
+        let reading = if is_read_ahead(&file) && !self.queues.is_empty() {
             let reading = self.queues.first().and_then(|queue| queue.recv().ok());
             self.queues.rotate_left(1);
             reading.ok_or(ContentError::Cancelled)?

@@ -27,17 +27,16 @@ use crate::{
 pub(super) const DRIVE_MISSING: &str = "its drive is not there";
 
 /// Decodes a column that may be empty. Returns `None` if it cannot be read.
-fn decode<T, E>(saved: Result<Option<String>, E>, decode: impl Fn(&str) -> Option<T>) -> Option<Option<T>> {
-    saved.ok()?.map_or(Some(None), |saved| decode(&saved).map(Some))
+fn decode<T>(saved: Option<Option<String>>, decode: impl Fn(&str) -> Option<T>) -> Option<Option<T>> {
+    saved?.map_or(Some(None), |saved| decode(&saved).map(Some))
 }
 
 impl Version {
     pub(super) fn read(store: &Store, publication: Publication) -> Self {
-        let row = publication.row;
-        let choices = decode(store.publication_choices(row), |saved| serde_json::from_str::<Choices>(saved).ok());
-        let place = decode(store.publication_place(row), |saved| serde_json::from_str(saved).ok());
-        let (lessor, original) =
-            (decode(store.publication_lease(row), Lessor::decode), store.publication_original(row).ok());
+        let saved = store.read_details(publication.row).unwrap_or_default();
+        let choices = decode(saved.choices, |saved| serde_json::from_str::<Choices>(saved).ok());
+        let place = decode(saved.place, |saved| serde_json::from_str(saved).ok());
+        let (lessor, original) = (decode(saved.lease, Lessor::decode), saved.original);
         // Each release that saves a lease also saves choices.
         let has_lost_choices = matches!((&choices, &lessor), (Some(None), Some(Some(_))));
         let is_unreadable =

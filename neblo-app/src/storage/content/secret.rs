@@ -178,7 +178,9 @@ pub(crate) fn find_secret_folder(path: &Path) -> Option<&'static str> {
 
 /// Describes the secrets in a folder, judged by its path alone.
 pub(super) fn find_known_folder(path: &Path) -> Option<&'static str> {
-    FOLDERS.iter().find(|(end, _)| path.ends_with(end)).map(|(_, what)| *what)
+    // Comparing texts is much quicker than comparing paths.
+    let name = path.file_name()?.to_str()?;
+    FOLDERS.iter().find(|(end, _)| end.ends_with(name) && path.ends_with(end)).map(|(_, what)| *what)
 }
 
 fn is_node_folder(path: &Path) -> bool {

@@ -48,8 +48,12 @@ pub(crate) struct Sighting {
 impl Sighting {
     /// Records that the node has just read all files.
     pub(crate) fn take(source: &SourceFiles<'_>, database: &str) -> Option<Self> {
-        let mut drives = BTreeMap::new();
-        drives.insert(String::new(), DriveLocation::of_source(&source.path.canonicalize().ok()?).ok()?);
+        Self::take_at(DriveLocation::of_source(&source.path.canonicalize().ok()?).ok()?, source, database)
+    }
+
+    /// Does the same for a source whose `place` the node has just identified.
+    pub(crate) fn take_at(place: DriveLocation, source: &SourceFiles<'_>, database: &str) -> Option<Self> {
+        let mut drives = BTreeMap::from([(String::new(), place)]);
         let folders: BTreeSet<_> = source.names.iter().flat_map(|name| list_folders_above(name)).collect();
         for folder in folders {
             let path = source.locate(folder);

@@ -2,7 +2,7 @@
 
 use rusqlite::params;
 
-use super::{PublicationRow, Store, StoreError};
+use super::{Store, StoreError};
 use crate::formats::metadata::{lease::LeaseId, revocation::RevocationRow};
 
 /// Deletes all rows of one version. Each key begins with the version's id.
@@ -13,10 +13,6 @@ fn find_key_range(id: LeaseId) -> [Vec<u8>; 2] {
 }
 
 impl Store {
-    pub(crate) fn publication_lease(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
-        self.read_value("SELECT lease FROM publications WHERE id = ?", [row])
-    }
-
     /// Saves rows that say something new. One for a whole version replaces all others of that version.
     pub(crate) fn add_revocations(&self, rows: &[RevocationRow]) -> Result<(), StoreError> {
         let sql = "INSERT OR REPLACE INTO revocations (lease, last_day, signed) VALUES (?, ?, ?)";

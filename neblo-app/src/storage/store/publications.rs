@@ -126,6 +126,16 @@ pub(crate) struct Details {
     pub(crate) sighting: Option<Sighting>,
 }
 
+/// Some [`Details`] as the database has them. Each is `None` if it cannot be read, and `Some(None)` if it is empty.
+#[derive(Debug, Default)]
+pub(crate) struct SavedDetails {
+    pub(crate) choices: Option<Option<String>>,
+    pub(crate) place: Option<Option<String>>,
+    pub(crate) lease: Option<Option<String>>,
+    /// The user's file or folder, if the publication is a cleaned copy of it.
+    pub(crate) original: Option<Option<PathBuf>>,
+}
+
 /// Longest encoding of the ctimes of all files in a publication. Each takes at most 9 bytes.
 const MAX_CHANGE_TIMES: usize = 9 * MAX_FILES + 16;
 
@@ -338,9 +348,20 @@ impl Store {
         })
     }
 
-    /// Identifies the folder of a source, as the node has saved it.
-    pub(crate) fn publication_place(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
-        self.read_value("SELECT place FROM publications WHERE id = ?", [row])
+    /// Reads the details that a publication's record needs, with one query.
+    pub(crate) fn read_details(&self, row: PublicationRow) -> Result<SavedDetails, StoreError> {
+        let read = |row: &Row<'_>| {
+            let original = row.get::<_, Option<Vec<u8>>>(3).ok();
+            Ok(SavedDetails {
+                choices: row.get(0).ok(),
+                place: row.get(1).ok(),
+                lease: row.get(2).ok(),
+                original: original.map(|saved| saved.map(|path| self.decode_source(&path))),
+            })
+        };
+        // A row that is gone has no details, like one of an early release.
+        let sql = "SELECT upkeep, place, lease, original FROM (SELECT ? AS id) LEFT JOIN publications USING (id)";
+        self.read(|db| db.prepare_cached(sql)?.query_row([row], read))
     }
 
     /// Says where the node has last seen the user's files. `None` if it has saved nothing readable.
@@ -353,11 +374,6 @@ impl Store {
     pub(crate) fn set_sighting(&self, row: PublicationRow, sighting: &Sighting) -> Result<(), StoreError> {
         let sql = "UPDATE publications SET sighting = ? WHERE id = ?";
         self.write_lazily(|tx| tx.execute(sql, params![encode_sighting(sighting), row]).map(drop))
-    }
-
-    /// The options with which the node publishes a source again, as it has saved them.
-    pub(crate) fn publication_choices(&self, row: PublicationRow) -> Result<Option<String>, StoreError> {
-        self.read_value("SELECT upkeep FROM publications WHERE id = ?", [row])
     }
 
     /// Saves the key, the state, the choices and the lease of a publication.
