@@ -16,12 +16,11 @@ The interfaces:
   exiftool, vips, direct
               other ways to do the same job
 
-The table has the quickest interface's time at both sizes, and its memory. That is the peak of the node and the
+The table has the quickest interface's time and memory at the larger size. Memory is the peak of the node and the
 driver, without mapped files, the browser and commands. It includes what the node holds from earlier jobs. The growths
 are the highest of all interfaces. Each single figure goes to stderr as soon as it is known.
 
-The last column compares the interfaces at the larger size. Each is judged by the time beyond its own, which is
-measured right before each sample:
+The last column judges each interface by the time beyond its own, which is measured right before each sample:
   command, proxy    the start of `true`, for each process
   API               a call of http.client whose answer lies ready, for each call
   the drivers       a command that does nothing, for each call

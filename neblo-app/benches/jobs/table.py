@@ -2,6 +2,7 @@
 
 import sys
 from dataclasses import dataclass, field
+from decimal import Decimal
 from statistics import median
 
 from inputs import MB
@@ -14,7 +15,7 @@ MAX_GROWTH_OF_ONE = 2
 MAX_RATIO = 2
 # No interface may be slower than this peer.
 PACEMAKER = "vips"
-HEADS = ["job", "usual size", "seconds", "growth", "MB", "growth", "times the quickest"]
+HEADS = ["job", "size", "seconds", "growth", "MB", "growth", "times the quickest"]
 
 
 def compute_scatter(samples: list[float]) -> float:
@@ -57,21 +58,22 @@ def mark(text: str, is_miss: bool) -> str:
 
 
 def format_seconds(seconds: float) -> str:
-    return f"{seconds:.2g}" if seconds < 10 else f"{seconds:.0f}"
+    """Rounds to two digits, and writes no exponent."""
+    return f"{Decimal(f'{seconds:.1e}'):f}"
 
 
 def format_figures(job: Job, results: list[Result]) -> list[str]:
     """Returns the cells from the size to the memory's growth. The first result is the quickest."""
-    trials = results[0].trials
+    trial = results[0].trials[-1]
     limit = MAX_GROWTH_OF_ONE if job.is_on_one_item() else MAX_GROWTH
     steep = [mark(f"{it.interface} {it.compute_growth():.1f}", True) for it in results if it.grows_more_than(limit)]
     memory_growth = max(it.compute_memory_growth() for it in results)
-    megabytes = ", ".join(f"{trial.peak_bytes / MB:.0f}" for trial in trials)
+    megabytes = f"{trial.peak_bytes / MB:.0f}"
     return [
-        f"{trials[0].size:,} {job.unit}",
-        ", ".join(format_seconds(median(trial.seconds)) for trial in trials),
+        f"{trial.size:,} {job.unit}",
+        format_seconds(median(trial.seconds)),
         ", ".join(steep) or f"{max(it.compute_growth() for it in results):.1f}",
-        f"{megabytes}; {trials[-1].note}" if trials[-1].note else megabytes,
+        f"{megabytes}; {trial.note}" if trial.note else megabytes,
         mark(f"{memory_growth:.1f}", memory_growth > MAX_GROWTH),
     ]
 
