@@ -7,9 +7,6 @@ use zune_jpeg::{JpegDecoder, JpegScale};
 
 use crate::{Decoded, Size};
 
-/// Decoded pixels for each pixel of the result, along one side. With fewer, averaging them would leave jagged edges.
-const OVERSAMPLING: usize = 2;
-
 pub(crate) fn is_jpeg(photo: &[u8]) -> bool {
     photo.starts_with(&[0xff, 0xd8, 0xff])
 }
@@ -44,7 +41,7 @@ pub(crate) fn decode(photo: &[u8], size: Size, max_memory: u64) -> Option<Decode
 
 /// Returns the smallest scale that leaves enough pixels. A lossless JPEG has none.
 fn choose_scale(decoder: &JpegDecoder<ZCursor<&[u8]>>, (width, height): (u32, u32)) -> Option<JpegScale> {
-    let least = (width as usize * OVERSAMPLING, height as usize * OVERSAMPLING);
+    let least = (width as usize, height as usize);
     [JpegScale::Eighth, JpegScale::Quarter, JpegScale::Half]
         .into_iter()
         .find(|scale| decoder.scaled_dimensions(*scale).is_some_and(|sides| sides.0 >= least.0 && sides.1 >= least.1))

@@ -12,10 +12,11 @@ mod tone_mapping;
 use std::io::Cursor;
 
 use image::{
-    DynamicImage, ImageDecoder, ImageReader, Limits, RgbImage, codecs::jpeg::JpegEncoder, imageops,
+    DynamicImage, GrayImage, ImageDecoder, ImageReader, Limits, RgbImage, codecs::jpeg::JpegEncoder,
     metadata::Orientation,
 };
 use moxcms::{ColorProfile, DataColorSpace, Layout, TransformOptions};
+use pic_scale_safe::{ImageSize, ResamplingFunction, resize_plane8, resize_rgb8};
 
 /// Pixels of a thumbnail's longer side. A tile of the page's grid shows about as many.
 const THUMBNAIL_SIDE: f64 = 360.0;
@@ -23,6 +24,8 @@ const THUMBNAIL_SIDE: f64 = 360.0;
 const PANORAMA_SIDES: (f64, f64) = (240.0, 1080.0);
 /// Pixels of a picture's longer side. That fills a laptop's screen.
 const SCREEN_SIDE: f64 = 2048.0;
+/// A JPEG is decoded at little more than the size of the result. Averaging so few pixels would leave jagged edges.
+const FILTER: ResamplingFunction = ResamplingFunction::CatmullRom;
 
 /// The size of a result. A photo is never enlarged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +74,7 @@ pub fn is_heif(photo: &[u8]) -> bool {
 /// Returns the JPEG, or `None` if the photo is damaged or its pixels need more than `max_memory` bytes. This takes a while.
 pub fn render(photo: &[u8], size: Size, max_memory: u64) -> Option<Vec<u8>> {
     let Decoded { pixels, profile, turns } = decode(photo, size, max_memory)?;
-    let mut small = shrink(pixels, size);
+    let mut small = shrink(pixels, size)?;
     turns.into_iter().for_each(|turn| small.apply_orientation(turn));
     let mut small = lay_on_white(small);
     // Browsers ignore a profile that they cannot use, too.
@@ -101,13 +104,23 @@ fn decode(photo: &[u8], size: Size, max_memory: u64) -> Option<Decoded> {
     Some(Decoded { pixels: DynamicImage::from_decoder(decoder).ok()?, profile, turns })
 }
 
-fn shrink(pixels: DynamicImage, size: Size) -> DynamicImage {
-    match (size.fit(pixels.width(), pixels.height()), pixels) {
-        (sides, pixels) if sides == (pixels.width(), pixels.height()) => pixels,
-        // Nearly all photos are of this kind. This loop is optimised in a debug build too.
-        ((width, height), DynamicImage::ImageRgb8(pixels)) => imageops::thumbnail(&pixels, width, height).into(),
-        ((width, height), pixels) => pixels.thumbnail_exact(width, height),
+fn shrink(pixels: DynamicImage, size: Size) -> Option<DynamicImage> {
+    let (width, height) = size.fit(pixels.width(), pixels.height());
+    if (width, height) == (pixels.width(), pixels.height()) {
+        return Some(pixels);
     }
+    let from = ImageSize::new(pixels.width() as usize, pixels.height() as usize);
+    let to = ImageSize::new(width as usize, height as usize);
+    // Each JPEG, and nearly each other photo, is of the first two kinds.
+    Some(match pixels {
+        DynamicImage::ImageRgb8(pixels) => {
+            RgbImage::from_raw(width, height, resize_rgb8(&pixels, from, to, FILTER).ok()?)?.into()
+        }
+        DynamicImage::ImageLuma8(pixels) => {
+            GrayImage::from_raw(width, height, resize_plane8(&pixels, from, to, FILTER).ok()?)?.into()
+        }
+        pixels => pixels.thumbnail_exact(width, height),
+    })
 }
 
 /// JPEG has no transparency. Dropping it would show pixels that the picture hides.

@@ -78,6 +78,15 @@ fn each_kind_of_jpeg_keeps_its_colours_at_a_smaller_scale() {
 }
 
 #[test]
+fn a_thin_photo_keeps_its_colour() {
+    for (width, height) in [(1, 9_000), (9_000, 1), (3, 1_081), (361, 361)] {
+        let mut photo = Vec::new();
+        JpegEncoder::new(&mut photo).encode_image(&RgbImage::from_pixel(width, height, QUARTERS[0].into())).unwrap();
+        check_colours(&format!("{width} by {height}"), &draw(&photo, Size::Thumbnail), [QUARTERS[0]; 4]);
+    }
+}
+
+#[test]
 fn the_preview_in_a_photo_is_never_used() {
     let mut preview = Vec::new();
     JpegEncoder::new(&mut preview).encode_image(&RgbImage::from_pixel(1080, 4, [255; 3].into())).unwrap();
