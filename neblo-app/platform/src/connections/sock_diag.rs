@@ -8,7 +8,7 @@ use netlink_packet_sock_diag::{
     constants::{AF_INET, AF_INET6, IPPROTO_TCP},
     inet::{ExtensionFlags, InetRequest, InetResponseHeader, SocketId, StateFlags},
 };
-use netlink_sys::{Socket, protocols::NETLINK_SOCK_DIAG};
+use netlink_sys::Socket;
 
 use super::Owner;
 
@@ -63,7 +63,7 @@ fn ask_kernel(request: SockDiagMessage) -> Option<NetlinkPayload<SockDiagMessage
     let mut bytes = vec![0; message.buffer_len()];
     message.serialize(&mut bytes);
 
-    let socket = Socket::new(NETLINK_SOCK_DIAG).ok()?;
+    let socket = Socket::new(libc::NETLINK_SOCK_DIAG).ok()?;
     // A connected socket takes messages from nobody but the kernel.
     socket.connect(&netlink_sys::SocketAddr::new(0, 0)).ok()?;
     // The kernel has answered when `send` returns.
