@@ -52,7 +52,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use neblo_platform::{desktop::USUAL_DATA_FOLDER, process::PANIC_EXIT};
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
@@ -331,7 +331,8 @@ pub fn main() -> ExitCode {
         }
     };
     let json = args.iter().any(|arg| arg == "--json");
-    let cli = match Cli::try_parse_from(args) {
+    let matches = definition.try_get_matches_from(args);
+    let cli = match matches.and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches)) {
         Ok(cli) => cli,
         Err(error) => {
             let problem = match typed::suggest(&error) {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use futures::{StreamExt, stream};
 use neblo_behaviour::Failure;
 use neblo_behaviour::internal::{Announcement, HandleExt, Offer, OfferState, PublicationId};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rand::RngExt;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -113,19 +113,14 @@ impl Executor {
 
     /// Reads only the records about which the status may have more to say than that they are held.
     pub(super) fn select_unsettled<T>(&self, read: impl FnMut(&Slot) -> Option<T>) -> Vec<T> {
-        self.list_unsettled(&mut self.table.lock()).filter_map(read).collect()
+        self.lock_refreshed().iter_unsettled().inspect(|_| self.count_read()).filter_map(read).collect()
     }
 
-    /// Counts the publications that are not previews, but leaves out some that no leader or keeper holds.
-    pub(super) fn count_listed(&self, is_left_out: impl Fn(&Slot) -> bool) -> usize {
+    /// Locks the table, with current summaries.
+    pub(super) fn lock_refreshed(&self) -> MutexGuard<'_, Table> {
         let mut table = self.table.lock();
-        let left_out = self.list_unsettled(&mut table).filter(|slot| !slot.is_previews() && is_left_out(slot)).count();
-        table.count_listed() - left_out
-    }
-
-    fn list_unsettled<'a>(&'a self, table: &'a mut Table) -> impl Iterator<Item = &'a Slot> {
-        let epoch = OfferEpoch { losses: self.node.handle().count_offer_losses(), day: self.node.today() };
-        table.list_unsettled(epoch).into_iter().inspect(|_| self.count_read())
+        table.refresh(OfferEpoch { losses: self.node.handle().count_offer_losses(), day: self.node.today() });
+        table
     }
 
     /// Returns the first version with this key.

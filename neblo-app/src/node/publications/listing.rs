@@ -200,12 +200,14 @@ impl Publications {
 
     /// Counts the files and folders on offer, and those of them that a leader or keeper holds.
     pub(in crate::node) fn count_publications(&self) -> (usize, usize) {
-        let held = self.executor.count_listed(|slot| !slot.record.is_kept() && slot.state() != OfferState::Held);
-        let offered = self.executor.count_listed(|slot| {
-            !slot.record.is_kept() && (slot.offers.is_empty() || matches!(slot.state(), OfferState::Failed(_)))
-        });
-        // One may have ended between both counts.
-        (offered, held.min(offered))
+        let table = self.executor.lock_refreshed();
+        let (mut offered, mut held) = (table.count_listed(), table.count_listed());
+        for slot in table.iter_unsettled().filter(|slot| !slot.is_previews() && !slot.record.is_kept()) {
+            let state = slot.state();
+            held -= usize::from(state != OfferState::Held);
+            offered -= usize::from(slot.offers.is_empty() || matches!(state, OfferState::Failed(_)));
+        }
+        (offered, held)
     }
 
     /// Lists each reason for which publications wait on purpose, with one of their names.

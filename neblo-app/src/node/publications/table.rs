@@ -46,6 +46,13 @@ impl Slot {
         self.record.version.publication.metadata.find_previewed().is_some()
     }
 
+    /// Whether its command has agreed to weak anonymity.
+    pub(super) fn has_consent(&self) -> bool {
+        let version = &self.record.version;
+        version.publication.allow_weak
+            || version.lessor.as_ref().and_then(|lessor| lessor.later).is_some_and(|later| later.allow_weak)
+    }
+
     /// Whether a leader or keeper holds it, and the status has nothing else to say about it.
     fn is_settled(&self) -> bool {
         let record = &self.record;
@@ -141,6 +148,8 @@ pub(super) struct Table {
     /// All rows but those that were [settled](Slot::is_settled) in `epoch`, and have not changed since.
     unsettled: BTreeSet<PublicationRow>,
     epoch: OfferEpoch,
+    /// The rows with a consent, except previews. Those that have changed are brought up to date with `unsettled`.
+    with_consent: BTreeSet<PublicationRow>,
     /// Number of the slots that are previews.
     previews: usize,
 }
@@ -161,13 +170,30 @@ impl Table {
         self.slots.values()
     }
 
-    /// Lists the slots that are not [settled](Slot::is_settled). It reads no settled one twice, unless that or the epoch has changed.
-    pub(super) fn list_unsettled(&mut self, epoch: OfferEpoch) -> Vec<&Slot> {
+    /// Brings its summaries up to date. It reads no settled slot again, unless that or the epoch has changed.
+    pub(super) fn refresh(&mut self, epoch: OfferEpoch) {
         if std::mem::replace(&mut self.epoch, epoch) != epoch {
             self.unsettled = self.slots.keys().copied().collect();
         }
-        self.unsettled.retain(|row| self.slots.get(row).is_some_and(|slot| !slot.is_settled()));
-        self.unsettled.iter().filter_map(|row| self.slots.get(row)).collect()
+        self.unsettled.retain(|row| {
+            let Some(slot) = self.slots.get(row) else { return false };
+            if slot.has_consent() && !slot.is_previews() {
+                self.with_consent.insert(*row);
+            } else {
+                self.with_consent.remove(row);
+            }
+            !slot.is_settled()
+        });
+    }
+
+    /// Lists the slots that were not [settled](Slot::is_settled) at the last [refresh](Self::refresh).
+    pub(super) fn iter_unsettled(&self) -> impl Iterator<Item = &Slot> {
+        self.unsettled.iter().filter_map(|row| self.slots.get(row))
+    }
+
+    /// Counts the publications that had a consent then.
+    pub(super) fn count_consents(&self) -> usize {
+        self.with_consent.len()
     }
 
     /// Counts the slots that are not previews.
@@ -196,6 +222,7 @@ impl Table {
     pub(super) fn remove(&mut self, row: PublicationRow) -> Option<Slot> {
         let slot = self.slots.remove(&row)?;
         self.unsettled.remove(&row);
+        self.with_consent.remove(&row);
         self.previews -= usize::from(slot.is_previews());
         for key in slot.record.version.list_keys() {
             self.index.remove(&(key, row));

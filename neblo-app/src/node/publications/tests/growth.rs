@@ -116,7 +116,7 @@ fn the_status_reads_no_held_publication_but_notices_their_loss() {
         join_all((0..5).map(|number| publish_text(publications, format!("note {number}")))).await;
         publications.executor.records_read.store(0, Ordering::Relaxed);
         let status = publisher.service.report_status().await.unwrap();
-        assert_eq!((status.publications, status.publications_held), (5, 5));
+        assert_eq!((status.publications, status.publications_held, publications.count_consents()), (5, 5, 5));
         assert_eq!(publications.executor.records_read.load(Ordering::Relaxed), 0);
 
         drop(nodes);
