@@ -91,6 +91,14 @@ test('the page says what the leader learns, and its settings take trust back', a
   await page.close();
 });
 
+test('a dropped folder also has the files for which Chromium gives no handle', async () => {
+  ['a.txt', 'a.lnk', 'a.url', 'b.lnk/a.txt', 'why?.txt'].forEach(name => founder.write(`Odd/${name}`, name));
+  await drop(sharing, [`${founder.home}/Odd`]);
+  await sharing.getByRole('button', { name: 'Share: Odd' }).waitFor();
+  await see(findRow(sharing, 'Odd'), '5 files');
+  await click(sharing, 'Cancel: Odd');
+});
+
 test('a dropped folder and a chosen file are shared after a preview', async () => {
   ['coast/1.jpg', 'coast/2.jpg', 'id_rsa'].forEach(name => founder.write(`Holiday/${name}`, name));
   founder.write('Holiday/place.jpg', PLACE);

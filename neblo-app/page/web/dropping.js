@@ -21,19 +21,30 @@ export function watchDrops(showDragging, take) {
 
 function readDropped(item) {
   const entry = item.webkitGetAsEntry();
-  return entry?.isDirectory ? { name: entry.name, isFolder: true, list: () => listEntry(entry, entry.name) } : readFile(item.getAsFile());
+  if (!entry?.isDirectory) return readFile(item.getAsFile());
+  // Only Chromium has handles, and only during the drop.
+  const handle = item.getAsFileSystemHandle?.().catch(() => null);
+  return { name: entry.name, isFolder: true, list: () => listEntry(entry, entry.name, handle) };
 }
 
 const readFile = file => ({ name: file.name, isFolder: false, list: async () => [{ path: file.name, open: () => file }] });
 
-async function listEntry(entry, path) {
-  if (entry.isFile) return [{ path, open: () => new Promise((done, fail) => entry.file(done, fail)) }];
-  const [reader, found] = [entry.createReader(), []];
+/** Chromium opens a file three times as fast by its handle. But it gives none for some names and folders, so only the entries say what is there. */
+async function listEntry(entry, path, handle) {
+  if (entry.isFile) return [{ path, open: () => openFile(entry, handle) }];
+  const [reader, handles, found] = [entry.createReader(), listHandles(handle).catch(() => new Map()), []];
   // A browser hands out the entries of a folder in batches.
   for (let batch; (batch = await new Promise((done, fail) => reader.readEntries(done, fail))).length; ) {
-    found.push(...batch.map(inner => listEntry(inner, `${path}/${inner.name}`)));
+    found.push(...batch.map(inner => listEntry(inner, `${path}/${inner.name}`, handles.then(all => all.get(inner.name)))));
   }
   return (await Promise.all(found)).flat();
+}
+
+const listHandles = async folder => new Map(await Array.fromAsync((await folder) ?? []));
+
+async function openFile(entry, handle) {
+  const file = await (await handle)?.getFile().catch(() => null);
+  return file ?? new Promise((done, fail) => entry.file(done, fail));
 }
 
 /** Puts loose photos and films into one folder, if there are at `least` so many. They then take one row in everybody's list. */
