@@ -73,7 +73,7 @@ pub(super) struct WantedOffer {
     state: OfferState,
     expiry_day: u32,
     /// `None` once a leader has stored it.
-    announcement: Option<Announcement>,
+    announcement: Option<Box<Announcement>>,
     anonymity: Anonymity,
     is_paused: bool,
     /// Whether its row stays when its last offer ends.
@@ -114,11 +114,11 @@ impl WantedOffer {
 
     fn set_state(&mut self, state: OfferState) {
         self.state = state;
-        self.wakers.drain(..).for_each(Waker::wake);
+        std::mem::take(&mut self.wakers).into_iter().for_each(Waker::wake);
     }
 
     fn to_command(&self, crowd: &Crowd) -> Option<Command<PeerId>> {
-        Some(self.anonymity.to_announce(self.token, self.announcement.clone()?, &crowd.company))
+        Some(self.anonymity.to_announce(self.token, Announcement::clone(self.announcement.as_ref()?), &crowd.company))
     }
 }
 
@@ -126,7 +126,8 @@ impl WantedOffer {
 #[derive(Debug, Default)]
 pub(super) struct Offers {
     clock: Clock,
-    wanted_offers: HashMap<PublicationId, WantedOffer>,
+    /// They are boxed, because up to half of a map's places are empty.
+    wanted_offers: HashMap<PublicationId, Box<WantedOffer>>,
     tokens: HashMap<Token, PublicationId>,
     /// The publications of paused listeners, each with the reason. The node neither announces nor serves them.
     suspended: HashMap<PublicationId, Failure>,
@@ -166,19 +167,21 @@ impl Offers {
         if self.is_closed {
             return;
         }
-        let wanted_offer = self.wanted_offers.entry(id).or_insert_with(|| WantedOffer {
-            state: OfferState::Announcing,
-            expiry_day: announcement.expiry_day,
-            announcement: Some(announcement),
-            anonymity: anonymity.clone(),
-            is_paused: false,
-            lingers: false,
-            offers: 0,
-            token,
-            since: self.clock.now(),
-            failures: 0,
-            retry_at: None,
-            wakers: Vec::new(),
+        let wanted_offer = self.wanted_offers.entry(id).or_insert_with(|| {
+            Box::new(WantedOffer {
+                state: OfferState::Announcing,
+                expiry_day: announcement.expiry_day,
+                announcement: Some(Box::new(announcement)),
+                anonymity: anonymity.clone(),
+                is_paused: false,
+                lingers: false,
+                offers: 0,
+                token,
+                since: self.clock.now(),
+                failures: 0,
+                retry_at: None,
+                wakers: Vec::new(),
+            })
         });
         self.tokens.insert(wanted_offer.token, id);
         wanted_offer.offers += 1;
@@ -297,7 +300,7 @@ impl Offers {
         if let Some(wanted_offer) = self.wanted_offers.get_mut(&id) {
             wanted_offer.retry_at.take().map(|at| self.retries.remove(&(at, id)));
             self.losses += 1;
-            wanted_offer.announcement = Some(announcement);
+            wanted_offer.announcement = Some(Box::new(announcement));
             wanted_offer.set_state(OfferState::Failed(reason));
         }
     }
@@ -312,7 +315,7 @@ impl Offers {
 
     /// Returns `None` once the behaviour has ended.
     pub(super) fn find(&mut self, id: PublicationId) -> Option<&mut WantedOffer> {
-        self.wanted_offers.get_mut(&id)
+        self.wanted_offers.get_mut(&id).map(Box::as_mut)
     }
 
     /// Takes the commands for the node, also those of retries that are due.

@@ -67,7 +67,7 @@ impl<P: Peer> Client<P> {
         };
         match self.publications.get(publication) {
             Some(found) => {
-                let secret = found.announcement.secret;
+                let secret = found.secret.0;
                 ctx.emit(ClientEvent::AcceptStream { stream, publication, secret });
             }
             None => refuse_stream(ctx, stream, Refusal::Withdrawn),

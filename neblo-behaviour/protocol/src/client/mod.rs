@@ -101,15 +101,13 @@ pub struct Client<P> {
     // As a publisher:
     publications: Publications,
     /// Publications that it neither serves nor renews, because too few people are online.
-    paused: BTreeMap<PublicationId, Publication>,
+    paused: BTreeMap<PublicationId, Box<Publication>>,
     /// Unanswered announcements and renewals by request number.
     unanswered: BTreeMap<u64, PublishRequest>,
     withdrawals: Withdrawals<P>,
     removals: Removals,
     /// Interval of renewals: two thirds of the time for which a leader keeps a publication.
     renew_every: Duration,
-    /// Whether to announce everything over a second path too.
-    second_path: bool,
     /// Number of the last announcement or renewal. Leaders use it to order them.
     last_number: Option<u64>,
     /// Time of the next check for due announcements.
@@ -142,8 +140,7 @@ impl<P: Peer> Client<P> {
         Self {
             visibility: Visibility::Hidden,
             renew_every: lasts / 3 * 2,
-            second_path,
-            publications: Publications::default(),
+            publications: Publications::new(second_path),
             paused: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             withdrawals: Withdrawals::default(),

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{ClientCtx, ClientEvent, Withdrawals};
+use crate::codec::Blob;
 use crate::context::{Peer, Time, random_bytes};
-use crate::interface::{Announcement, Answer, PublicationId, Purpose, Token};
+use crate::interface::{Answer, MAX_PUBLICATION, PublicationId, Purpose, ShelfRow, Token, publication_id};
 
 /// Wait before repeating an unanswered announcement or renewal.
 pub(super) const REPEAT_AFTER: Duration = Duration::from_secs(4);
@@ -28,9 +29,20 @@ pub(super) enum Stage {
     Replacing { former: [u8; 16] },
 }
 
+/// The X25519 secret of a publication. No log shows it.
+pub(super) struct Secret(pub(super) [u8; 32]);
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Secret").finish_non_exhaustive()
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Publication {
-    pub(super) announcement: Announcement,
+    pub(super) secret: Secret,
+    pub(super) payload: Blob<{ MAX_PUBLICATION }>,
+    pub(super) expiry_day: u32,
     pub(super) key: [u8; 32],
     /// The secret that this peer shares with its leader. It authorises renewal and withdrawal.
     pub(super) registration: [u8; 16],
@@ -70,9 +82,9 @@ pub(super) struct Due {
 
 impl Publication {
     /// Returns its places in the schedule. It has none while the subgroup is too small.
-    fn due(&self, id: PublicationId) -> impl Iterator<Item = Due> {
+    fn due(&self, id: PublicationId, purposes: &'static [Purpose]) -> impl Iterator<Item = Due> {
         let (may_send, renews) = (self.may_send, self.stage == Stage::Renewing);
-        let paths = PATHS.into_iter().zip(&self.paths).filter(move |_| may_send);
+        let paths = purposes.iter().copied().zip(&self.paths).filter(move |_| may_send);
         paths.map(move |(purpose, path)| Due { purpose, renews, at: path.due, id })
     }
 
@@ -179,7 +191,10 @@ impl Publication {
 
 #[derive(Debug, Default)]
 pub(super) struct Publications {
-    by_id: BTreeMap<PublicationId, Publication>,
+    /// The purposes of the publishing paths that this peer uses.
+    purposes: &'static [Purpose],
+    /// They are boxed, because a third of a map's places are empty.
+    by_id: BTreeMap<PublicationId, Box<Publication>>,
     by_registration: BTreeMap<[u8; 16], PublicationId>,
     by_token: BTreeMap<Token, PublicationId>,
     schedule: BTreeSet<Due>,
@@ -188,6 +203,24 @@ pub(super) struct Publications {
 }
 
 impl Publications {
+    pub(super) fn new(has_second_path: bool) -> Self {
+        let purposes: &[Purpose] = if has_second_path { &PATHS } else { &[Purpose::Publishing] };
+        Self { purposes, ..Self::default() }
+    }
+
+    pub(super) fn purposes(&self) -> &'static [Purpose] {
+        self.purposes
+    }
+
+    /// Takes the payload of a row in the catalogue in place of an own, equal one. So the node holds its bytes once.
+    pub(super) fn share_payload(&mut self, row: &ShelfRow) {
+        if !self.is_empty()
+            && let Some(own) = self.by_id.get_mut(&publication_id(&row.key, row.expiry_day, &row.payload))
+        {
+            own.payload = row.payload.clone();
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }
@@ -202,11 +235,11 @@ impl Publications {
     }
 
     pub(super) fn get(&self, id: PublicationId) -> Option<&Publication> {
-        self.by_id.get(&id)
+        self.by_id.get(&id).map(Box::as_ref)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (PublicationId, &Publication)> {
-        self.by_id.iter().map(|(id, publication)| (*id, publication))
+        self.by_id.iter().map(|(id, publication)| (*id, publication.as_ref()))
     }
 
     /// Finds the publication that a leader knows by this registration.
@@ -230,18 +263,18 @@ impl Publications {
         [false, true].into_iter().filter_map(|renews| self.due(purpose, renews).next()).map(|due| due.at).min()
     }
 
-    pub(super) fn insert(&mut self, id: PublicationId, publication: Publication) {
+    pub(super) fn insert(&mut self, id: PublicationId, publication: Box<Publication>) {
         self.stored += usize::from(publication.is_stored());
-        self.schedule.extend(publication.due(id));
+        self.schedule.extend(publication.due(id, self.purposes));
         self.by_registration.extend(publication.registrations().map(|registration| (registration, id)));
         self.by_token.extend(publication.tokens.iter().map(|token| (*token, id)));
         self.by_id.insert(id, publication);
     }
 
-    pub(super) fn remove(&mut self, id: PublicationId) -> Option<Publication> {
+    pub(super) fn remove(&mut self, id: PublicationId) -> Option<Box<Publication>> {
         let publication = self.by_id.remove(&id)?;
         self.stored -= usize::from(publication.is_stored());
-        publication.due(id).for_each(|due| _ = self.schedule.remove(&due));
+        publication.due(id, self.purposes).for_each(|due| _ = self.schedule.remove(&due));
         publication.registrations().for_each(|registration| _ = self.by_registration.remove(&registration));
         publication.tokens.iter().for_each(|token| _ = self.by_token.remove(token));
         Some(publication)
@@ -249,7 +282,7 @@ impl Publications {
 
     /// Lists the publications whose last day is before `today`.
     pub(super) fn list_expired(&self, today: u32) -> Vec<PublicationId> {
-        let expired = self.iter().filter(|(_, publication)| publication.announcement.expiry_day < today);
+        let expired = self.iter().filter(|(_, publication)| publication.expiry_day < today);
         expired.map(|(id, _)| id).collect()
     }
 
@@ -263,8 +296,8 @@ impl Publications {
 
     /// Changes all publications, but not their registrations or commands.
     pub(super) fn change_all(&mut self, act: impl FnMut(&mut Publication)) {
-        self.by_id.values_mut().for_each(act);
-        self.schedule = self.by_id.iter().flat_map(|(id, publication)| publication.due(*id)).collect();
+        self.by_id.values_mut().map(Box::as_mut).for_each(act);
+        self.schedule = self.by_id.iter().flat_map(|(id, publication)| publication.due(*id, self.purposes)).collect();
         self.stored = self.by_id.values().filter(|publication| publication.is_stored()).count();
     }
 }

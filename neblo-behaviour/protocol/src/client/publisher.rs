@@ -15,12 +15,14 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Stage};
+use super::publications::{PATHS, PathState, Publication, REPEAT_AFTER, Secret, Stage};
 use super::{AnonymitySet, Client, ClientCtx, ClientEvent, ClientTimer};
 use crate::codec::{Blob, List};
 use crate::context::{Peer, Time, below, random_bytes};
 use crate::hashing::{finish, hasher};
-use crate::interface::{Announcement, Answer, Failure, Limit, PublicationId, Purpose, Token, day_at, publication_id};
+use crate::interface::{
+    Announcement, Answer, Failure, Limit, PublicationId, Purpose, ShelfRow, Token, day_at, publication_id,
+};
 use crate::leader_rpc::{Announce, LeaderRequest, MAX_RENEWED, Renew, prove_ownership};
 
 /// Most publications of one peer.
@@ -83,6 +85,11 @@ impl<P: Peer> Client<P> {
         (self.publications.len() + self.paused.len(), self.publications.stored())
     }
 
+    /// Lets the own publications among these rows of the catalogue share their payloads with them.
+    pub(crate) fn share_payloads(&mut self, rows: &[ShelfRow]) {
+        rows.iter().for_each(|row| self.publications.share_payload(row));
+    }
+
     /// Publishes an announcement.
     pub fn announce(
         &mut self,
@@ -127,7 +134,9 @@ impl<P: Peer> Client<P> {
             ctx.emit(ClientEvent::WithdrawalsEnded);
         }
         let publication = Publication {
-            announcement,
+            secret: Secret(announcement.secret),
+            payload: Blob::new(announcement.payload).unwrap_or_default(),
+            expiry_day: announcement.expiry_day,
             key,
             registration,
             stage: Stage::Announcing,
@@ -137,7 +146,7 @@ impl<P: Peer> Client<P> {
             sent_at: None,
             paths: [PathState { due: Time(0), unanswered: false, stored: false }; 2],
         };
-        self.publications.insert(id, publication);
+        self.publications.insert(id, Box::new(publication));
         self.visibility.open_path(ctx, Purpose::Publishing);
         self.announce_due(ctx);
         Ok(())
@@ -190,7 +199,12 @@ impl<P: Peer> Client<P> {
     }
 
     /// Removes a publication without a word to its leader. The commands that wait for it fail.
-    fn take_silently(&mut self, ctx: &mut ClientCtx<'_, P>, id: PublicationId, why: &Failure) -> Option<Publication> {
+    fn take_silently(
+        &mut self,
+        ctx: &mut ClientCtx<'_, P>,
+        id: PublicationId,
+        why: &Failure,
+    ) -> Option<Box<Publication>> {
         let mut publication = self.publications.remove(id)?;
         // The answer to one of these would cause a withdrawal.
         for request in self.unanswered.values_mut() {
@@ -254,7 +268,7 @@ impl<P: Peer> Client<P> {
             self.unanswered.pop_first();
         }
         self.send_withdrawals(ctx);
-        for purpose in self.paths() {
+        for purpose in self.publications.purposes() {
             let was_renewal_unanswered = self.renew_due(ctx, *purpose);
             let was_announcement_unanswered = self.announce_new(ctx, *purpose);
             if was_renewal_unanswered || was_announcement_unanswered {
@@ -262,11 +276,6 @@ impl<P: Peer> Client<P> {
             }
         }
         self.schedule_check(ctx);
-    }
-
-    /// Returns the purposes of the publishing paths that this peer uses.
-    fn paths(&self) -> &'static [Purpose] {
-        if self.second_path { &PATHS } else { &[Purpose::Publishing] }
     }
 
     /// Counts the requests that may go over this path before the leader answers earlier ones.
@@ -293,11 +302,10 @@ impl<P: Peer> Client<P> {
                     request,
                     registration: publication.registration,
                     key: publication.key,
-                    expiry_day: publication.announcement.expiry_day,
-                    payload: Blob::new(publication.announcement.payload.clone()).unwrap_or_default(),
+                    expiry_day: publication.expiry_day,
+                    payload: publication.payload.clone(),
                     second: purpose == Purpose::PublishingAgain,
-                    proof: leader_key
-                        .and_then(|leader_key| prove_ownership(keys, &publication.announcement.secret, &leader_key)),
+                    proof: leader_key.and_then(|leader_key| prove_ownership(keys, &publication.secret.0, &leader_key)),
                 }
             });
             let Some(announce) = announce else { continue };
@@ -312,7 +320,7 @@ impl<P: Peer> Client<P> {
 
     /// Schedules the next check for due announcements.
     pub(super) fn schedule_check(&mut self, ctx: &mut ClientCtx<'_, P>) {
-        let due = self.paths().iter().filter_map(|purpose| self.publications.next_due(*purpose));
+        let due = self.publications.purposes().iter().filter_map(|purpose| self.publications.next_due(*purpose));
         let Some(next) = due.chain(self.withdrawals.next_attempt()).min() else { return };
         let next = next.max(ctx.now + SHORTEST_CHECK_INTERVAL).min(ctx.now + LONGEST_CHECK_INTERVAL);
         if self.next_check.is_none_or(|at| next < at) {

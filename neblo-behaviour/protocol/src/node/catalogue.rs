@@ -3,6 +3,7 @@
 use super::{Frame, Node, Output, Step, other_leaders, part};
 use crate::catalogue::{Catalogue, CatalogueEvent, Home};
 use crate::context::{Contact, Peer};
+use crate::interface::Event;
 
 impl<P: Peer> Node<P> {
     /// Returns the catalogue.
@@ -59,7 +60,13 @@ impl<P: Peer> Node<P> {
                 part!(self, step, |ctx| self.catalogue.review(ctx, others));
             }
             CatalogueEvent::Sealing { subgroup, leader } => self.client.set_sealing(subgroup, leader),
-            CatalogueEvent::Application(event) => Self::emit(step, event),
+            CatalogueEvent::Application(event) => {
+                if let Event::ShelfChanged { added, .. } = &event {
+                    self.client.share_payloads(added);
+                    self.open_client.share_payloads(added);
+                }
+                Self::emit(step, event);
+            }
         }
     }
 }

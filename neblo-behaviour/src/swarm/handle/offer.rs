@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -21,15 +22,7 @@ impl Handle {
     ///
     /// Several offers of one publication count as one, which ends with the last.
     pub(crate) fn offer_row(&self, announcement: Announcement) -> Offer {
-        let id = announcement.id();
-        self.shared.offers.lock().add(
-            id,
-            announcement,
-            self.choose_anonymity(self.trust.clone()),
-            self.shared.next_number(),
-        );
-        self.shared.waker.wake();
-        Offer { id, handle: self.clone() }
+        Offer::new(Arc::new(self.clone()), announcement)
     }
 
     /// Returns a number that grows whenever a held offer may get another state before the end of its last day.
@@ -93,10 +86,19 @@ impl Handle {
 #[must_use = "dropping an offer withdraws it"]
 pub struct Offer {
     id: PublicationId,
-    handle: Handle,
+    handle: Arc<Handle>,
 }
 
 impl Offer {
+    /// Does what `Handle::offer_row` does. Many offers can share the handle, which is far larger than an offer.
+    pub fn new(handle: Arc<Handle>, announcement: Announcement) -> Self {
+        let id = announcement.id();
+        let anonymity = handle.choose_anonymity(handle.trust.clone());
+        handle.shared.offers.lock().add(id, announcement, anonymity, handle.shared.next_number());
+        handle.shared.waker.wake();
+        Self { id, handle }
+    }
+
     /// Lets its row stay in a circle's catalogue when it is dropped. A row that went with its program would name that program's node.
     pub fn linger(&self) {
         self.handle.shared.offers.lock().find(self.id).into_iter().for_each(|wanted_offer| wanted_offer.lingers = true);
