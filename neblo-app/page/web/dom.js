@@ -15,7 +15,8 @@ export function h(tag, attributes, ...children) {
 
 /** Makes the children of `parent` match their descriptions. */
 export function draw(parent, children) {
-  const unused = new Map([...parent.childNodes].map(node => [descriptions.get(node)?.identity, node]));
+  const unused = new Map();
+  for (let node = parent.firstChild; node; node = node.nextSibling) unused.set(descriptions.get(node)?.identity, node);
   const counts = new Map();
   const nodes = children.flat(Infinity).filter(Boolean).map(child => {
     const kind = child.name ? `${child.name} ${child.key ?? child.attributes.class?.split(' ')[0]}` : 'text';
@@ -66,5 +67,5 @@ function update(node, child, identity) {
     else if (value == null || value === false) node.removeAttribute(name);
     else node.setAttribute(name, value === true ? '' : value);
   }
-  draw(node, child.children);
+  if (child.children.length || node.firstChild) draw(node, child.children);
 }

@@ -47,7 +47,9 @@ export const writeKindQuery = kind => `(${(ENDINGS[kind] ?? kind).split(' ').map
 /** Writes the link to a path in a folder. The node would take some signs at its ends for punctuation. */
 export const joinLink = (link, path) => `${link}/${encodeURIComponent(path).replaceAll('%2F', '/').replace(/[!'*]/g, sign => `%${sign.charCodeAt(0).toString(16)}`)}`;
 
-export const byName = new Intl.Collator(texts.language, { numeric: true }).compare;
+/** The first collator takes long to load, and the first screen needs none. */
+let collator = null;
+export const byName = (a, b) => (collator ??= new Intl.Collator(texts.language, { numeric: true })).compare(a, b);
 
 /** Making a format takes far longer than using it, and a list has thousands of sizes and days. */
 const formats = new Map();

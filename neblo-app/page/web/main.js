@@ -3,7 +3,7 @@
 import { enter } from './api.js';
 import { draw, h } from './dom.js';
 import { watchDrops } from './dropping.js';
-import { explainCutOff, keepPolling, listen, nameNetwork, poll, redraw, state } from './state.js';
+import { explainCutOff, keepPolling, listen, nameNetwork, poll, read, redraw, state } from './state.js';
 import { findPlace, goTo } from './places.js';
 import { texts } from './texts.js';
 import { empty, icon, questionDialog } from './widgets.js';
@@ -18,15 +18,18 @@ import { shareView } from './views/share.js';
 import { addDrafts } from './views/drafts.js';
 import { welcomeView } from './views/welcome.js';
 
+/** When the user opens a view, the page `reads` these parts of the state, or else all. */
 const VIEWS = [
-  { name: 'look', symbol: 'search', view: lookView, count: countNew },
-  { name: 'downloads', symbol: 'down', view: downloadsView, count: countActive },
-  { name: 'share', symbol: 'up', view: shareView },
+  { name: 'look', symbol: 'search', view: lookView, count: countNew, reads: ['transfers/missing'] },
+  { name: 'downloads', symbol: 'down', view: downloadsView, count: countActive, reads: ['transfers/missing'] },
+  { name: 'share', symbol: 'up', view: shareView, reads: ['publications', 'exposed'] },
   { name: 'friends', symbol: 'friends', view: friendsView },
   { name: 'settings', symbol: 'settings', view: settingsView },
 ];
 
 let isDragging = false;
+
+const findView = () => VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
 
 function frame() {
   if (state.cutOff) {
@@ -36,7 +39,7 @@ function frame() {
   }
   if (!state.status) return null;
   if (state.status.is_new) return [h('main.alone', {}, welcomeView()), questionDialog()];
-  const current = VIEWS.find(({ name }) => location.hash === `#${name}`) ?? VIEWS[0];
+  const current = findView();
   document.title = `${texts.views[current.name]} · ${nameNetwork()} · NEBLO`;
   const tab = ({ name, symbol, count }) =>
     h('a', { href: `#${name}`, onclick: event => name === current.name && findPlace().folder && (event.preventDefault(), goTo({})), 'aria-current': name === current.name && 'page' },
@@ -61,7 +64,9 @@ addEventListener('hashchange', async () => {
   redraw();
   scrollTo(0, 0);
   queueMicrotask(() => document.querySelector('h1')?.focus({ preventScroll: true }));
-  poll(location.hash === '#share' ? [] : ['publications']);
+  const { reads } = findView();
+  if (reads) read(reads);
+  else poll();
 });
 document.addEventListener('visibilitychange', () => document.hidden || poll());
 watchDrops(is => ((isDragging = is), redraw()), addDrafts);

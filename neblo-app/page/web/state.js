@@ -10,7 +10,7 @@ const LIST_EVERY = 5;
 const RESTARTS_WITHIN = 60_000;
 
 const ALWAYS = ['status', 'use', 'wishes', 'transfers', 'connections'];
-const LISTS = ['media', 'publications', 'exposed', 'transfers/missing', 'codes'];
+const LISTS = ['media', 'publications', 'exposed', 'transfers/missing'];
 
 /** With fewer other people, they can tell what the user does. */
 export const HIDES_AMONG = 3;
@@ -85,10 +85,10 @@ export async function read(names) {
   redraw();
 }
 
-/** Asks the node for its state now, except the lists that are `leftOut`. */
-export function poll(leftOut = []) {
-  const lists = LISTS.filter(name => state.cutOff || !leftOut.includes(name));
-  return read([...ALWAYS, ...lists.filter(name => name !== 'codes' || state.status?.circle)]);
+/** Asks the node for its state now. */
+export function poll(withLists = true) {
+  const lists = [...LISTS, ...(state.status?.circle ? ['codes'] : [])];
+  return read([...ALWAYS, ...(withLists || state.cutOff ? lists : [])]);
 }
 
 /** Reads the publication of one link again. The whole list takes long if it has thousands. */
@@ -105,7 +105,7 @@ export async function keepPolling() {
     await new Promise(resume => setTimeout(resume, POLL_EVERY));
     if (document.hidden) continue;
     if (round % LIST_EVERY === 0 && !listing) listing = poll().finally(() => (listing = null));
-    else await poll(LISTS);
+    else await poll(false);
   }
 }
 
@@ -160,7 +160,7 @@ export async function act(place, work, changes) {
 
 /** Waits until the node can share. */
 export async function waitUntilReady(signal) {
-  while (!state.status?.ready && !signal.aborted) await new Promise(resume => setTimeout(resume, POLL_EVERY)).then(() => document.hidden && poll(LISTS));
+  while (!state.status?.ready && !signal.aborted) await new Promise(resume => setTimeout(resume, POLL_EVERY)).then(() => document.hidden && poll(false));
 }
 
 export const findProblem = place => problems.get(place);

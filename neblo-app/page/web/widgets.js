@@ -38,7 +38,8 @@ const COPIED_FOR = 2000;
 /** Rows that a list shows at first, and that it adds when the user scrolls near its end. */
 export const STEP = 120;
 
-export const icon = name => h('svg.icon', { viewBox: '0 0 24 24', 'aria-hidden': 'true' }, h('path', { d: ICONS[name] }));
+const icons = new Map(Object.entries(ICONS).map(([name, d]) => [name, h('svg.icon', { viewBox: '0 0 24 24', 'aria-hidden': 'true' }, h('path', { d }))]));
+export const icon = name => icons.get(name);
 
 /** A button. `look` is `main` or `quiet`. While the action at `place` runs, it looks busy but keeps the focus.
  * Its label is its `key`, so a button under the focus never turns into another one. */
@@ -153,6 +154,12 @@ export function linkTools(link, about) {
 }
 
 let asking = null;
+
+/** Whether the widgets at a place, and those of a link, are as they were before the user touched them. */
+export function isUntouched(place, link) {
+  const isAsking = asking?.place.startsWith(place);
+  return !isAsking && !isRunning(place) && !findProblem(place) && copied?.text !== link && !shownCodes.has(link);
+}
 
 const findLastCopies = orders => post('/v1/last-copies', orders);
 

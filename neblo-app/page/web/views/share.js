@@ -6,7 +6,7 @@ import { makeAlbum, readChosen } from '../dropping.js';
 import { findKind, formatDate, formatSentence, formatSize } from '../format.js';
 import { act, readPublication, state } from '../state.js';
 import { texts } from '../texts.js';
-import { STEP, askFirst, button, facts, fileName, heading, icon, linkTools, moreOnScroll, problemAt, row } from '../widgets.js';
+import { STEP, askFirst, button, facts, fileName, heading, icon, isUntouched, linkTools, moreOnScroll, problemAt, row } from '../widgets.js';
 import { choosePath } from './chooser.js';
 import { servicesSection } from './services.js';
 import { addDrafts, draftsSection, leftOutList, revealsNote } from './drafts.js';
@@ -57,13 +57,26 @@ function choosers() {
   ];
 }
 
+const namePlace = ({ link }) => `publication ${link}`;
+const chooseLink = publication => publication.follow_link ?? publication.share_link;
+
+/** The last description of each untouched row. Comparing all rows again would delay each click. */
+const drawn = new WeakMap();
+
+function drawOnce(publication) {
+  if (!isUntouched(namePlace(publication), chooseLink(publication))) return publicationRow(publication);
+  const hasKeepers = state.status.keepers > 0;
+  if (drawn.get(publication)?.hasKeepers !== hasKeepers) drawn.set(publication, { hasKeepers, description: publicationRow(publication) });
+  return drawn.get(publication).description;
+}
+
 function publicationRow(publication) {
   const { link, name, reason, copies, kept_until: keptUntil, state: stage } = publication;
   const path = publication.original ?? publication.path;
-  const [kind, place] = [findKind(name, publication.collection), `publication ${link}`];
-  const tools = linkTools(publication.follow_link ?? publication.share_link, name);
+  const [kind, place] = [findKind(name, publication.collection), namePlace(publication)];
+  const tools = linkTools(chooseLink(publication), name);
   const question = publication.is_dropped ? words.stopDropped : words.stopQuestion;
-  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, orders: { unpublish: [link] }, work: () => act(place, () => unpublish(link, later), ['status']) });
+  const askToStop = (at, label, note, later) => askFirst(at, { label, about: name, question: `${note}${question}`, orders: { unpublish: [link] }, work: () => act(place, () => unpublish(link, later), []) });
   const stop = publication.later ? askToStop(place, words.stopLater, words.stopLaterNote, true) : askToStop(place, words.stop, '');
   const stopNow = publication.later ? askToStop(`${place} now`, words.stopNow, words.stopNowNote, false) : null;
   const renew = () => act(place, async () => { for await (const _ of stream('/v1/publish', { path, name, again: true })); });
@@ -99,7 +112,7 @@ export function shareView() {
     unknown && h('p.warning', {}, words.unknownCopies(unknown.dir, unknown.names)),
     state.publications.length > 0 && h('section.shared', {},
       h('div.title', {}, h('h2', {}, words.shared), state.use.uploads > 0 && h('span.badge', {}, words.fetching)),
-      h('ul.list', {}, state.publications.slice(-list.shown).reverse().map(publicationRow)),
+      h('ul.list', {}, state.publications.slice(-list.shown).reverse().map(drawOnce)),
       moreOnScroll(list, state.publications.length)),
     servicesSection(),
   ];
