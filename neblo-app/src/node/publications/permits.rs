@@ -1,13 +1,13 @@
 //! Limits the work that runs side by side, and lets many calls move in step.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use neblo_behaviour::Clock;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio_util::sync::CancellationToken;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use super::{deposits::MAX_DEPOSITS, reading::count_threads};
+use crate::problem::NodeProblem;
 
 /// Most calls of one kind under way. Further ones wait. Each may hold a thread while the database syncs.
 const MAX_CALLS: usize = 128;
@@ -47,12 +47,28 @@ pub(super) enum SharedStep {
     Announcing,
 }
 
-/// The calls that wait for each other.
-#[derive(Clone, Debug)]
-struct Group {
-    size: usize,
-    deadline: Instant,
-    is_full: CancellationToken,
+/// The work of the calls that wait for each other.
+#[derive(Default)]
+struct Group(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
+
+impl std::fmt::Debug for Group {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Group").finish_non_exhaustive()
+    }
+}
+
+impl Group {
+    /// Returns how many wait now.
+    fn join(&self, work: impl FnOnce() + Send + 'static) -> usize {
+        let mut waiting = self.0.lock();
+        waiting.push(Box::new(work));
+        waiting.len()
+    }
+
+    fn run(&self) {
+        let waiting = std::mem::take(&mut *self.0.lock());
+        waiting.into_iter().for_each(|work| work());
+    }
 }
 
 /// The calls of one kind.
@@ -60,7 +76,7 @@ struct Group {
 pub(super) struct Calls {
     permits: Semaphore,
     /// One for each [`SharedStep`].
-    groups: [Mutex<Option<Group>>; 2],
+    groups: [Group; 2],
 }
 
 impl Calls {
@@ -73,25 +89,41 @@ impl Calls {
         self.permits.acquire().await.ok()
     }
 
-    /// Waits a moment if many calls are under way, so that they take a step together.
-    pub(super) async fn gather(&self, step: SharedStep, clock: &Clock) {
+    /// Runs `work`, which must not block. If many calls are under way, it waits a moment, so that they take a step together.
+    ///
+    /// One task runs the work of a whole group. Otherwise, the swarm would run between any two, and send each request by itself.
+    pub(super) async fn run_together<T: Send + 'static>(
+        &self,
+        step: SharedStep,
+        clock: &Clock,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, NodeProblem> {
         let under_way = MAX_CALLS.saturating_sub(self.permits.available_permits());
-        if under_way >= MANY_CALLS {
-            let group = self.join_group(step, under_way / GROUPS, clock.now());
-            let _is_late = clock.timeout_at(group.deadline, group.is_full.cancelled()).await;
+        if under_way < MANY_CALLS {
+            return Ok(work());
         }
+        let (group, (sender, mut result)) = (&self.groups[step as usize], oneshot::channel());
+        let size = group.join(move || {
+            if !sender.is_closed() {
+                let _has_gone = sender.send(work());
+            }
+        });
+        if size >= under_way / GROUPS {
+            group.run();
+        }
+        let result = match clock.timeout(GATHER_FOR, &mut result).await {
+            Ok(result) => result,
+            Err(_) => {
+                group.run();
+                result.await
+            }
+        };
+        result.map_err(|_| NodeProblem::failed("a task stopped"))
     }
 
-    fn join_group(&self, step: SharedStep, full_size: usize, now: Instant) -> Group {
-        let mut open = self.groups[step as usize].lock();
-        open.take_if(|group| group.deadline <= now || group.is_full.is_cancelled());
-        let begin = || Group { size: 0, deadline: now + GATHER_FOR, is_full: CancellationToken::new() };
-        let group = open.get_or_insert_with(begin);
-        group.size += 1;
-        if group.size >= full_size {
-            group.is_full.cancel();
-        }
-        group.clone()
+    /// Waits a moment if many calls are under way, so that they share a sync.
+    pub(super) async fn gather(&self, clock: &Clock) -> Result<(), NodeProblem> {
+        self.run_together(SharedStep::Saving, clock, || ()).await
     }
 }
 
@@ -108,7 +140,7 @@ mod tests {
             let run = async |delay: u64| {
                 let began = net.elapsed();
                 net.clock().sleep(Duration::from_millis(delay)).await;
-                calls.gather(SharedStep::Saving, net.clock()).await;
+                calls.gather(net.clock()).await.unwrap();
                 (net.elapsed() - began).as_millis()
             };
             let _few = join_all((1..MANY_CALLS).map(|_| calls.begin())).await;

@@ -302,13 +302,16 @@ impl Publications {
         let _reader_gone = events.send(PublishEvent::Announcing).await;
         let nobody_waits = || NodeProblem::new(Code::Interrupted, "nobody waits for the link any more");
         let cannot = |failure| self.node.find_cause("publish", failure::explain("publish", &failure));
-        self.permits.publishing.gather(SharedStep::Saving, self.node.clock()).await;
+        self.permits.publishing.gather(self.node.clock()).await?;
         let reserving =
             self.executor.run(scope, move |turn| Ok((turn.reserve_key(&version, &source.entries)?, version, source)));
-        let (new_key, mut version, source) = reserving.await?;
-        self.permits.publishing.gather(SharedStep::Announcing, self.node.clock()).await;
+        let (new_key, version, source) = reserving.await?;
+        let executor = self.executor.clone();
+        let begin = move || (executor.begin(&version, &source.entries), version, source);
+        let announcing = self.permits.publishing.run_together(SharedStep::Announcing, self.node.clock(), begin);
+        let (slot, mut version, source) = announcing.await?;
         // Each early return drops the offer, which withdraws it.
-        let slot = self.executor.begin(&version, &source.entries).map_err(cannot)?;
+        let slot = slot.map_err(cannot)?;
         for rows in &slot.offers {
             if !rows.lists.is_empty() && rows.listed_files < source.entries.len() {
                 warn(

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::{
     executor::Scope,
     ledger::{Ending, Event, Lessor, Version},
-    permits::SharedStep,
     table::Key,
     versions::explain_unpublished,
 };
@@ -61,7 +60,7 @@ impl Publications {
         }
         let unpublished = self.describe_publications(chosen.clone()).await;
         let lost = chosen.iter().find(|it| it.is_unreadable && it.lessor.is_none()).map(|it| it.name().to_owned());
-        self.permits.unpublishing.gather(SharedStep::Saving, self.node.clock()).await;
+        self.permits.unpublishing.gather(self.node.clock()).await?;
         let mut kept = Vec::new();
         for Version { publication, lessor, .. } in chosen {
             // The catalogue may lose the copies meanwhile.

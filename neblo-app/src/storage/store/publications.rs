@@ -166,7 +166,7 @@ impl Store {
         let attributes = details.attributes.as_ref().and_then(|all| cbor::encode(all, MAX_ATTRIBUTES).ok());
         let change_times = details.change_times.as_ref().and_then(|all| cbor::encode(all, MAX_CHANGE_TIMES).ok());
         let saved = self.write(|tx| {
-            if publication.row == 0 && count_publications(tx)? >= MAX_PUBLICATIONS {
+            if publication.row == 0 && is_full(tx)? {
                 return Ok(None);
             }
             adopt_key(tx, publication)?;
@@ -478,9 +478,14 @@ impl Store {
     }
 }
 
-fn count_publications(db: &Connection) -> rusqlite::Result<usize> {
-    let count: i64 = db.prepare_cached("SELECT count(*) FROM publications")?.query_row([], |row| row.get(0))?;
-    Ok(usize::try_from(count).unwrap_or_default())
+fn is_full(db: &Connection) -> rusqlite::Result<bool> {
+    let reaches_limit = |sql| -> rusqlite::Result<bool> {
+        let count: Option<i64> = db.prepare_cached(sql)?.query_row([], |row| row.get(0))?;
+        Ok(count.is_some_and(|count| count >= MAX_PUBLICATIONS as i64))
+    };
+    // Counting reads all rows. The range of their ids mostly shows that there is room.
+    Ok(reaches_limit("SELECT (SELECT max(id) FROM publications) - (SELECT min(id) FROM publications) + 1")?
+        && reaches_limit("SELECT count(*) FROM publications")?)
 }
 
 /// A publication as in the database.
