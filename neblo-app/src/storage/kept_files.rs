@@ -174,7 +174,7 @@ impl KeptFiles {
         read_file(&self.locate(root), MAX_MANIFEST).filter(|bytes| blake3::hash(bytes).as_bytes() == root)
     }
 
-    /// Saves the list of a folder, or an empty file.
+    /// Saves the list of a folder, or a file that is in memory.
     pub(crate) fn save_content(&self, root: &Root, bytes: &[u8], durability: Durability) -> io::Result<()> {
         replace_file_with(&self.locate(root), bytes, durability)
     }
@@ -193,9 +193,17 @@ impl KeptFiles {
         replace_file_with(&self.locate(root).with_extension("attributes"), &bytes, durability)
     }
 
+    fn find_attributes(&self, root: &Root) -> Option<Vec<Attributes>> {
+        let bytes = read_file(&self.locate(root).with_extension("attributes"), MAX_ATTRIBUTES)?;
+        cbor::decode(&bytes, MAX_ATTRIBUTES).ok()
+    }
+
+    pub(crate) fn has_attributes(&self, root: &Root) -> bool {
+        self.find_attributes(root).is_some()
+    }
+
     pub(crate) fn read_attributes(&self, root: &Root) -> Vec<Attributes> {
-        let bytes = read_file(&self.locate(root).with_extension("attributes"), MAX_ATTRIBUTES).unwrap_or_default();
-        cbor::decode(&bytes, MAX_ATTRIBUTES).unwrap_or_default()
+        self.find_attributes(root).unwrap_or_default()
     }
 
     fn locate_record(&self, id: LeaseId) -> PathBuf {

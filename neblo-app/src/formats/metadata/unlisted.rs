@@ -26,9 +26,14 @@ pub(crate) fn write_unlisted(root: &Root, key: &[u8; 32]) -> Vec<u8> {
     [&[MARK][..], &blake3::derive_key("neblo 1 unlisted", &[*root, *key].concat())].concat()
 }
 
+/// Returns whether a row may announce any content as unlisted.
+pub(crate) fn looks_unlisted(payload: &[u8]) -> bool {
+    matches!(payload, [MARK, hash @ ..] if hash.len() == blake3::OUT_LEN)
+}
+
 /// Returns whether a row announces this content as unlisted.
 pub(crate) fn is_unlisted_row(payload: &[u8], root: &Root, key: &[u8; 32]) -> bool {
-    payload.first() == Some(&MARK) && payload == write_unlisted(root, key)
+    looks_unlisted(payload) && payload == write_unlisted(root, key)
 }
 
 fn create_cipher(key: &FollowKey) -> XChaCha20Poly1305 {

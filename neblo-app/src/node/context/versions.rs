@@ -132,7 +132,7 @@ impl Context {
     pub(in crate::node) async fn list_publishers(&self, root: Root) -> Vec<Publisher> {
         if self.catalogue.state() == CatalogueState::Whole {
             let listed = self.catalogue.read(move |listing| listing.list_publishers(root)).await.unwrap_or_default();
-            if !listed.is_empty() {
+            if let Some(listed) = listed {
                 return listed;
             }
         }

@@ -299,19 +299,21 @@ impl Downloads {
             tracing::debug!(target: "neblo", id = row, %problem, "a download has failed");
         }
         let done = progress.borrow().transfer.done;
+        let is_followed = self.active.followers.has(to_id(row));
+        let is_finished = matches!(ended, Some(Ok(_))) && !is_followed;
         // A download that failed before its start keeps the earlier progress.
-        if done > 0 {
+        if done > 0 && !is_finished {
             self.save_download(move |store| store.set_download_present(row, done)).await;
         }
         match &ended {
             // Its row stays active for the next version.
-            _ if self.active.followers.has(to_id(row)) => {}
+            _ if is_followed => {}
             Some(Ok(_)) => {
                 if progress.borrow().absences > 0 {
                     tracing::info!(target: "neblo", "a download that waited for its publisher is complete");
                 }
                 let save = move |store: &Store| {
-                    store.set_download_state(row, DownloadState::Done, None)?;
+                    store.finish_download(row, done)?;
                     if store.download_details(row)?.is_update { forget_updated(store, row) } else { Ok(()) }
                 };
                 self.save_download(save).await;

@@ -35,6 +35,7 @@ use super::{
     SMALL_SPACE,
     copy_table::CopyTable,
     duty::Duty,
+    is_tiny,
     ledger::{Holding, Ledger, read_standing},
 };
 use crate::{
@@ -107,8 +108,8 @@ pub(super) struct Copies {
 
 /// The beginning of a copy, from a source that has answered.
 pub(super) struct Beginning {
-    /// The encoded list of a folder.
-    pub(super) list: Option<Vec<u8>>,
+    /// The encoded list of a folder, or the bytes of a tiny file.
+    pub(super) content: Option<Vec<u8>>,
     pub(super) attributes: Vec<Attributes>,
 }
 
@@ -302,6 +303,7 @@ impl Copies {
 
     /// Takes over newer leases, and deletes what is withdrawn, refused, replaced or too much.
     pub(super) fn settle(&self, today: u32) {
+        self.ledger().copies.forget_ranking();
         let (changed, withdrawn) = {
             let (leases, ledger) = (self.leases.read(), self.ledger());
             let is_over = |key: &&LeaseKey| leases.has_final_revocation(**key) || ledger.refused.contains(*key);
@@ -337,10 +339,20 @@ impl Copies {
     }
 
     /// Adds a version in the place of what must make way for it.
-    pub(super) fn admit(&self, mut copy: KeptCopy, beginning: &Beginning, today: u32) -> Result<(), CopyError> {
+    pub(super) fn admit(&self, copy: KeptCopy, beginning: &Beginning, today: u32) -> Result<(), CopyError> {
+        let admitted = self.add_version(copy, beginning, today);
+        if !matches!(admitted, Ok(()) | Err(CopyError::NoRoom(_))) {
+            // What was to make way for it is still there.
+            self.ledger().copies.forget_ranking();
+        }
+        admitted
+    }
+
+    fn add_version(&self, mut copy: KeptCopy, beginning: &Beginning, today: u32) -> Result<(), CopyError> {
         let (folder, key) = (self.attached().ok_or(CopyError::Unavailable)?, copy.id().key);
         let files = folder.find(&key);
-        let manifest = beginning.list.as_ref().map(|list| Manifest::decode(list)).transpose();
+        let list = beginning.content.as_ref().filter(|_| copy.is_folder());
+        let manifest = list.map(|list| Manifest::decode(list)).transpose();
         let manifest = manifest.map_err(|_| CopyError::Invalid)?;
         if manifest.as_ref().map_or(copy.metadata.len, Manifest::size) != copy.metadata.size {
             return Err(CopyError::Invalid);
@@ -370,7 +382,7 @@ impl Copies {
                 copy.corrupt.extend(&it.corrupt);
             }
         }
-        self.make_space(key, beginning.list.as_ref().map_or(0, |list| list.len() as u64), today)?;
+        self.make_space(key, beginning.content.as_ref().map_or(0, |content| content.len() as u64), today)?;
         // If this fails halfway, nothing is left.
         self.place().untidy.insert(key);
         self.save_label(&folder)?;
@@ -398,17 +410,18 @@ impl Copies {
     ) -> io::Result<()> {
         let (files, root) = (folder.find(&copy.id().key), copy.root());
         files.create()?;
-        match &beginning.list {
-            Some(list) => {
-                files.save_content(&root, list, durability)?;
+        match &beginning.content {
+            Some(content) => {
+                files.save_content(&root, content, durability)?;
                 files.build_tree(&root, copy.metadata.len)?;
             }
             None if copy.metadata.len == 0 => files.save_content(&root, &[], durability)?,
             None => {}
         }
-        // Nobody would notice that they are lost, because missing ones count as the default.
+        // Missing ones count as the default. Only a tiny file notices that they are lost, and fetches them again.
         let are_default = beginning.attributes.iter().all(|it| *it == Attributes::default());
-        files.save_attributes(&root, &beginning.attributes, if are_default { durability } else { Durability::Durable })
+        let durability = if are_default || is_tiny(copy) { durability } else { Durability::Durable };
+        files.save_attributes(&root, &beginning.attributes, durability)
     }
 
     /// Saves the beginning of a copy that has lost it.

@@ -1,9 +1,10 @@
-//! A keeper's copies by their versions, with the sum of their space.
+//! A keeper's copies by their versions, with the sum of their space and their last ranking.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use super::ranking::Ranking;
 use crate::formats::metadata::{
     kept_copy::{KeptCopy, Standing},
     lease::LeaseId,
@@ -14,6 +15,7 @@ pub(super) struct CopyTable {
     copies: BTreeMap<LeaseId, Arc<KeptCopy>>,
     /// Records may state any space, so their sum needs more bits.
     space: u128,
+    pub(super) ranking: Option<Ranking>,
 }
 
 fn measure(copy: &KeptCopy) -> u128 {
@@ -29,9 +31,14 @@ impl CopyTable {
     }
 
     pub(super) fn remove(&mut self, id: &LeaseId) {
+        self.ranking.take_if(|ranking| !ranking.outlasts(*id));
         if let Some(copy) = self.copies.remove(id) {
             self.space -= measure(&copy);
         }
+    }
+
+    pub(super) fn forget_ranking(&mut self) {
+        self.ranking = None;
     }
 
     /// Returns the space of all copies that are not removed.

@@ -11,6 +11,7 @@ use super::{
     Keeper, SMALL_SPACE,
     copies::{Beginning, Copies, CopyError},
     growth::{Growth, STEP},
+    is_tiny,
     sources::CopySources,
 };
 use crate::{
@@ -111,8 +112,8 @@ impl Keeper {
         self.state().growing.remove(&id);
         self.state().urgency.remove(id);
         growth.end();
-        if !is_check {
-            // It may have written a file that was withdrawn meanwhile.
+        if !is_check && done.is_err() {
+            // It may have written a file that was withdrawn meanwhile. After a whole copy, the next round looks for that.
             self.change(move |copies| copies.tidy_key(id.key)).await?;
         }
         done
@@ -153,12 +154,12 @@ impl CopyJob {
         self.keeper.node.run_at(self.files.path(), move || Ok(work(&copies, id))).await?
     }
 
-    async fn change(
+    async fn change<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Copies, LeaseId, u32) -> Result<(), CopyError> + Send + 'static,
-    ) -> Result<(), CopyError> {
+        work: impl FnOnce(&Copies, LeaseId, u32) -> Result<T, CopyError> + Send + 'static,
+    ) -> Result<T, CopyError> {
         let (id, today) = (self.id, self.keeper.node.today());
-        let changed = self.keeper.change(move |copies| work(copies, id, today)).await;
+        let changed = self.keeper.change_for_job(self.folder.0.clone(), move |copies| work(copies, id, today)).await;
         self.keeper.shared.wake.notify_one();
         changed?
     }
@@ -191,35 +192,42 @@ impl CopyJob {
             Task::Deposit(copy) => self.keeper.copies().find(self.id).is_none().then_some(*copy),
             Task::Complete | Task::Check => None,
         };
+        let mut has_all = false;
         if let Some(copy) = new {
             let beginning = self.fetch_beginning(&copy).await?;
+            has_all = is_tiny(&copy);
             self.change(move |copies, _, today| copies.admit(copy, &beginning, today)).await?;
         }
         self.check().await?;
         if self.find_copy()?.is_whole() {
             return Ok(());
         }
-        let missing = match self.read(Copies::list_missing).await? {
-            Some(missing) => missing,
-            None => {
-                let beginning = self.fetch_beginning(&*self.find_copy()?).await?;
-                self.change(move |copies, id, _| copies.mend_beginning(id, &beginning)).await?;
-                self.check().await?;
-                self.read(Copies::list_missing).await?.ok_or(CopyError::Unavailable)?
-            }
-        };
-        self.fetch_files(missing).await?;
+        if !has_all {
+            let missing = self.list_missing().await?;
+            self.fetch_files(missing).await?;
+        }
         self.finish().await?;
         crate::tasks::spawn(self.fetcher.finish());
         Ok(())
+    }
+
+    /// Lists the files that the copy lacks. If it has lost its beginning, it fetches that first.
+    async fn list_missing(&mut self) -> Result<Vec<(Root, u64)>, CopyError> {
+        if let Some(missing) = self.read(Copies::list_missing).await? {
+            return Ok(missing);
+        }
+        let beginning = self.fetch_beginning(&*self.find_copy()?).await?;
+        self.change(move |copies, id, _| copies.mend_beginning(id, &beginning)).await?;
+        self.check().await?;
+        self.read(Copies::list_missing).await?.ok_or(CopyError::Unavailable)
     }
 
     /// Reports the copy as kept. It syncs between the changes, so other jobs do not wait for that.
     async fn finish(&self) -> Result<(), CopyError> {
         let findings = self.read(Copies::prepare_finish).await?;
         let (is_staged, findings) =
-            self.keeper.change(move |copies| (copies.stage_finish(&findings), findings)).await?;
-        if is_staged? {
+            self.change(move |copies, _, _| Ok((copies.stage_finish(&findings)?, findings))).await?;
+        if is_staged {
             let files = self.files.clone();
             self.read(move |_, id| Ok(files.sync_record(id)?)).await?;
         }
@@ -227,27 +235,22 @@ impl CopyJob {
         self.read(Copies::sync_finish).await
     }
 
-    /// Gets the list of a folder, or a piece of a file. So a publication takes room only after its source has answered.
+    /// Gets the list of a folder, a tiny file, or a piece of another. So a publication takes room only after its source has answered.
     async fn fetch_beginning(&mut self, copy: &KeptCopy) -> Result<Beginning, CopyError> {
-        let (root, len, is_folder, files) = (copy.root(), copy.metadata.len, copy.is_folder(), self.files.clone());
         // Its files may have outlasted their record.
-        let saved = self.read(move |_, _| {
-            let list = if is_folder {
-                files.read_content(&root).map(Some)
-            } else {
-                files.has_length(&root, len).then_some(None)
-            };
-            Ok(list.map(|list| Beginning { list, attributes: files.read_attributes(&root) }))
-        });
-        if let Some(beginning) = saved.await? {
-            return Ok(beginning);
+        if self.keeper.copies().ledger().has_files(self.id.key) {
+            let (files, copy) = (self.files.clone(), copy.clone());
+            if let Some(beginning) = self.read(move |_, _| Ok(read_beginning(&files, &copy))).await? {
+                return Ok(beginning);
+            }
         }
-        if is_folder {
-            let (list, attributes) =
+        let (root, len) = (copy.root(), copy.metadata.len);
+        if copy.is_folder() || is_tiny(copy) {
+            let (content, attributes) =
                 fetch_with_attributes(&mut self.fetcher, root, len, MAX_MANIFEST, &self.cancel).await?;
-            return Ok(Beginning { list: Some(list), attributes });
+            return Ok(Beginning { content: Some(content), attributes });
         }
-        Ok(Beginning { list: None, attributes: self.fetch_sample(root, len).await?.attributes() })
+        Ok(Beginning { content: None, attributes: self.fetch_sample(root, len).await?.attributes() })
     }
 
     async fn fetch_sample(&mut self, root: Root, len: u64) -> Result<Arc<Sample>, CopyError> {
@@ -328,6 +331,17 @@ impl CopyJob {
         let has_all = |skipped: Vec<_>| if skipped.is_empty() { Ok(()) } else { Err(CopyError::Unavailable) };
         (guarded.and(opened).and_then(|()| has_all(fetched?)), has_progress)
     }
+}
+
+/// Reads the beginning of a copy, if the disk has it.
+fn read_beginning(files: &KeptFiles, copy: &KeptCopy) -> Option<Beginning> {
+    let root = copy.root();
+    let content = if copy.is_folder() || is_tiny(copy) { Some(files.read_content(&root)?) } else { None };
+    let lacks_attributes = is_tiny(copy) && !files.has_attributes(&root);
+    if lacks_attributes || !files.has_length(&root, copy.metadata.len) {
+        return None;
+    }
+    Some(Beginning { content, attributes: files.read_attributes(&root) })
 }
 
 fn list_groups(files: &[(Root, u64)]) -> impl Iterator<Item = &[(Root, u64)]> {

@@ -9,6 +9,7 @@ use super::{
     copy_table::CopyTable,
     duty::Duty,
     quota::{Quota, Rank},
+    ranking::Ranking,
 };
 use crate::{
     formats::metadata::{
@@ -74,6 +75,11 @@ impl Ledger {
     /// Lists the copies that wait for this batch, or for an earlier one.
     pub(super) fn list_due(&self, batch: u64) -> impl Iterator<Item = &Arc<KeptCopy>> {
         self.copies.values().filter(move |copy| copy.batch.is_some_and(|due| due <= batch))
+    }
+
+    /// Returns whether the folder has any files under this key.
+    pub(super) fn has_files(&self, key: LeaseKey) -> bool {
+        self.strays.contains_key(&key) || self.list_versions(key).next().is_some()
     }
 
     pub(super) fn count_used(&self) -> u64 {
@@ -283,7 +289,31 @@ impl Ledger {
     }
 
     /// Returns what makes way for a new version, or `None` if that has no room. It takes `added` bytes beside its predecessors.
-    pub(super) fn plan_admission(&self, new: &KeptCopy, added: u64, today: u32) -> Option<Vec<Holding>> {
+    pub(super) fn plan_admission(&mut self, new: &KeptCopy, added: u64, today: u32) -> Option<Vec<Holding>> {
+        let key = new.id().key;
+        if self.has_files(key) {
+            return self.plan_version(new, added, today);
+        }
+        if self.has_free_room(added) {
+            self.copies.ranking.iter_mut().for_each(|ranking| ranking.record_admitted(key));
+            return Some(Vec::new());
+        }
+        let last = self.copies.ranking.take().filter(|ranking| ranking.is_for(self.size, today));
+        let mut ranking = last.unwrap_or_else(|| Ranking::new(self.measure_room(today, None), today));
+        let used = self.count_used();
+        let evicted = if used.saturating_add(added) <= self.size {
+            // The copies are too many. One byte more than is free pushes out the first spare one.
+            ranking.admit(key, self.size, 1, u64::MAX)
+        } else {
+            // A hidden one takes only spare room. A row that went now would show everybody when it was handed over.
+            ranking.admit(key, used, added, if new.is_hidden { u64::MAX } else { new.space })
+        };
+        self.copies.ranking = Some(ranking);
+        evicted
+    }
+
+    /// Does the same for a version that may have predecessors, which it can push out too.
+    fn plan_version(&self, new: &KeptCopy, added: u64, today: u32) -> Option<Vec<Holding>> {
         let (key, predecessors) = (new.id().key, self.list_predecessors(new));
         let plan = |staying: &[Arc<KeptCopy>], added| {
             let goes = |it: &KeptCopy| {

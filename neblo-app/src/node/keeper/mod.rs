@@ -4,7 +4,7 @@
 //! |---|---|
 //! | takes its user's choices, and reports its state | `choices`, `last_copies`, `report` |
 //! | compares its copies with the catalogue, in rounds | `rounds` |
-//! | decides which it serves, takes and deletes | `ledger`, `copy_table`, `duty`, `quota` |
+//! | decides which it serves, takes and deletes | `ledger`, `copy_table`, `duty`, `quota`, `ranking` |
 //! | does that in its folder and its database | `copies` |
 //! | fetches them | `fetch`, `sources` |
 //! | takes those that publishers hand over for a batch | `deposits` |
@@ -23,6 +23,7 @@ mod growth;
 mod last_copies;
 mod ledger;
 mod quota;
+mod ranking;
 mod report;
 mod rounds;
 mod rows;
@@ -39,6 +40,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::identity::ed25519::Keypair;
+use neblo_behaviour::swarm::Handle;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -46,7 +48,11 @@ use tokio_util::sync::CancellationToken;
 use self::{copies::Copies, deposits::Deposits, growth::Growth, rows::OfferedCopies};
 use super::{context::Context, path_locks::PathLocks, run_blocking, served_streams::ServedStreams, uploads::Uploads};
 use crate::{
-    formats::metadata::{keeper::Declined, kept_copy::Owner, lease::LeaseId},
+    formats::metadata::{
+        keeper::Declined,
+        kept_copy::{KeptCopy, Owner},
+        lease::LeaseId,
+    },
     model::KeeperTrouble,
     problem::NodeProblem,
     storage::kept_files::KeptFolder,
@@ -64,6 +70,11 @@ const FOLDER_CHANGE_WITHIN: Duration = Duration::from_secs(5);
 /// A copy up to this space is *small*. It takes its time in round trips and syncs, and hardly loads a line.
 const SMALL_SPACE: u64 = 1 << 20;
 
+/// Returns whether a copy is a file that arrives in one window. Its beginning is then all of it.
+fn is_tiny(copy: &KeptCopy) -> bool {
+    !copy.is_folder() && (1..=growth::STEP).contains(&copy.metadata.len)
+}
+
 /// The keeper of one node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Keeper {
@@ -76,10 +87,12 @@ pub(crate) struct Keeper {
 #[derive(Debug)]
 struct Shared {
     identity: Keypair,
+    /// All its rows share it.
+    open_handle: Arc<Handle>,
     copies: Arc<Copies>,
     state: Mutex<State>,
-    /// Held during each change of `copies`.
-    changing: tokio::sync::Mutex<()>,
+    /// Held during each change of `copies`. Jobs share it, and take turns by the lock inside, on their threads.
+    changing: tokio::sync::RwLock<Arc<Mutex<()>>>,
     /// Each job holds it for reading, so that no folder moves under it. Take it before `changing`.
     working: tokio::sync::RwLock<()>,
     /// Lets one job at a time work on the versions of a publication, because they share their files.
@@ -128,6 +141,7 @@ impl Keeper {
         let (state, changing, working, key_locks, deposits, wake, new_copies, served_streams) = Default::default();
         let shared = Arc::new(Shared {
             identity,
+            open_handle: Arc::new(node.handle().clone().without_anonymity()),
             copies,
             state,
             changing,
@@ -191,7 +205,9 @@ impl Keeper {
     ) -> Result<T, NodeProblem> {
         let keeper = self.clone();
         let changing = tasks::spawn(async move {
-            let _changing = keeper.shared.changing.lock().await;
+            let mut changing = keeper.shared.changing.write().await;
+            // A thread may still hold the last lock, and wait for a drive that does not answer.
+            *changing = Arc::default();
             let (node, copies) = (&keeper.node, keeper.copies().clone());
             let path = path.or_else(|| Some(copies.attached()?.0)).unwrap_or_else(|| node.store().path().to_owned());
             let changed = node.run_at(&path, move || Ok(work(&copies))).await;
@@ -204,7 +220,26 @@ impl Keeper {
         changing.await.map_err(|error| NodeProblem::failed(format!("a task stopped: {error}")))?
     }
 
-    /// Does the same while no job runs.
+    /// Makes a job's change. The next one begins without waiting for a task, which takes longer than the change on a busy computer.
+    async fn change_for_job<T: Send + 'static>(
+        &self,
+        path: PathBuf,
+        work: impl FnOnce(&Copies) -> T + Send + 'static,
+    ) -> Result<T, NodeProblem> {
+        let keeper = self.clone();
+        let changing = tasks::spawn(async move {
+            let changing = keeper.shared.changing.read().await;
+            let (turn, copies) = (changing.clone(), keeper.copies().clone());
+            let change = move || {
+                let _turn = turn.lock();
+                Ok(work(&copies))
+            };
+            keeper.node.run_at(&path, change).await
+        });
+        changing.await.map_err(|error| NodeProblem::failed(format!("a task stopped: {error}")))?
+    }
+
+    /// Changes the copies while no job runs.
     async fn change_folder<T: Send + 'static>(
         &self,
         path: Option<PathBuf>,

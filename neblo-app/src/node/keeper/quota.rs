@@ -4,6 +4,7 @@
 //! In the other half, small ones replace large ones. So neither one huge publication nor a flood of tiny ones pushes out all others.
 
 use std::cmp::Reverse;
+use std::collections::VecDeque;
 
 /// Says when something makes way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,16 +23,16 @@ pub(super) enum Rank {
 pub(super) struct Quota<T> {
     size: u64,
     used: u64,
-    spare: Vec<(T, u64)>,
+    spare: VecDeque<(T, u64)>,
     /// The largest first.
-    unprotected: Vec<(T, u64)>,
+    unprotected: VecDeque<(T, u64)>,
     /// The youngest first.
     protected: Vec<(T, u64)>,
     /// The space of `spare`.
     spare_space: u64,
 }
 
-impl<T: Copy> Quota<T> {
+impl<T: Copy + PartialEq> Quota<T> {
     pub(super) fn new(size: u64, mut held: Vec<(T, u64, Rank)>) -> Self {
         held.sort_by_key(|(.., rank)| match *rank {
             Rank::Spare(day) => day.into(),
@@ -46,23 +47,27 @@ impl<T: Copy> Quota<T> {
             match rank {
                 Rank::Spare(_) => {
                     room.spare_space = room.spare_space.saturating_add(space);
-                    room.spare.push((it, space));
+                    room.spare.push_back((it, space));
                 }
                 Rank::Served(_) if protected_space.saturating_add(space) <= size / 2 => {
                     protected_space = protected_space.saturating_add(space);
                     room.protected.push((it, space));
                 }
-                Rank::Served(_) | Rank::Fetching => room.unprotected.push((it, space)),
+                Rank::Served(_) | Rank::Fetching => room.unprotected.push_back((it, space)),
                 Rank::Pinned => {}
             }
         }
-        room.unprotected.sort_by_key(|(_, space)| Reverse(*space));
+        room.unprotected.make_contiguous().sort_by_key(|(_, space)| Reverse(*space));
         room.protected.reverse();
         room
     }
 
+    pub(super) fn size(&self) -> u64 {
+        self.size
+    }
+
     fn find_larger(&self, space: u64) -> Option<&(T, u64)> {
-        self.unprotected.first().filter(|(_, largest)| *largest > space)
+        self.unprotected.front().filter(|(_, largest)| *largest > space)
     }
 
     /// Returns whether a publication of this `space` has room for `added` bytes. It may have the others already.
@@ -80,6 +85,20 @@ impl<T: Copy> Quota<T> {
         // Spare copies may be the last ones, so they stay if a larger one must go anyway.
         let larger = self.find_larger(space).filter(|_| !self.has_spare(added));
         self.can_admit(added, space).then(|| free(self.count_missing(added), larger.into_iter().chain(&self.spare)))
+    }
+
+    /// Does the same while the holdings take `used` bytes, and forgets what makes way.
+    pub(super) fn take(&mut self, used: u64, added: u64, space: u64) -> Option<Vec<T>> {
+        self.used = used;
+        let evicted = self.admit(added, space)?;
+        for holding in &evicted {
+            if self.unprotected.pop_front_if(|(largest, _)| largest == holding).is_none()
+                && let Some((_, freed)) = self.spare.pop_front()
+            {
+                self.spare_space = self.spare_space.saturating_sub(freed);
+            }
+        }
+        Some(evicted)
     }
 
     /// Returns the spare copies that free so many bytes, or none if they are too few.
@@ -132,6 +151,25 @@ mod tests {
     fn a_flood_of_tiny_publications_leaves_the_oldest_half() {
         let kept = offer_in_turn([20, 30, 20, 30].into_iter().chain([1; 500]));
         assert_eq!((&kept[..3], kept.len()), (&[0, 1, 4][..], 52));
+    }
+
+    #[test]
+    fn one_ranking_evicts_what_a_new_one_would_for_each_admission() {
+        let ranks = [Rank::Served(0), Rank::Spare(9), Rank::Spare(2), Rank::Served(1), Rank::Served(2)];
+        let mut held: Vec<_> =
+            (0..).zip([45, 5, 5, 20, 25]).zip(ranks).map(|((nth, space), rank)| (nth, space, rank)).collect();
+        let mut shared = Quota::new(100, held.clone());
+        let mut evictions = 0;
+        for number in 5..20 {
+            let evicted = shared.take(held.iter().map(|(_, space, _)| space).sum(), 4, 4);
+            assert_eq!(evicted, Quota::new(100, held.clone()).admit(4, 4), "{number}");
+            if let Some(evicted) = evicted {
+                evictions += evicted.len();
+                held.retain(|(number, ..)| !evicted.contains(number));
+                held.push((number, 4, Rank::Served(3)));
+            }
+        }
+        assert_eq!(evictions, 4);
     }
 
     #[test]

@@ -1,12 +1,11 @@
 //! Announces the keeper and its copies in the open, and withdraws rows that an earlier run has left.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use neblo_behaviour::internal::{Announcement, HandleExt, Hit, Offer, OfferState, PublicationId};
-use neblo_behaviour::swarm::Handle;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 
 use super::{Keeper, REVOCATIONS_ARRIVE_WITHIN, copies::Fault, ledger::CopyRow};
 use crate::{
@@ -30,15 +29,38 @@ const WITHDRAW_EVERY: Duration = Duration::from_secs(30);
 /// Least time between two rows of the keeper itself. Any publisher can change what it declines.
 const KEEPER_ROW_EVERY: Duration = Duration::from_secs(2);
 
-/// The rows of one copy. Dropping this withdraws them, and ends their streams.
+/// The rows of one copy. Dropping this withdraws them.
 #[derive(Debug)]
 struct OfferedCopy {
     /// The first is the one that streams lead to. The others list a folder's files.
-    offers: Vec<Offer>,
-    row: CopyRow,
+    offers: Box<[Offer]>,
+    row: RowSummary,
     serves_from: Instant,
-    ended: CancellationToken,
-    _guard: DropGuard,
+}
+
+/// Tells the rows of one copy apart. Its leases differ in their last day.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct RowSummary {
+    last_day: u32,
+    expiry_day: u32,
+    is_whole: bool,
+    withdrawn: usize,
+}
+
+impl From<CopyRow> for RowSummary {
+    fn from(CopyRow { lease, expiry_day, is_whole, withdrawn }: CopyRow) -> Self {
+        Self { last_day: lease.last_day, expiry_day, is_whole, withdrawn }
+    }
+}
+
+/// The streams of one copy. Dropping this ends them.
+#[derive(Debug)]
+struct CopyStreams(Weak<CancellationToken>);
+
+impl Drop for CopyStreams {
+    fn drop(&mut self) {
+        self.0.upgrade().inspect(|ended| ended.cancel());
+    }
 }
 
 #[derive(Debug, Default)]
@@ -49,6 +71,8 @@ pub(super) struct OfferedCopies {
     earlier_keeper: Option<Offer>,
     copies: BTreeMap<LeaseId, OfferedCopy>,
     ids: BTreeMap<PublicationId, LeaseId>,
+    /// Only copies that somebody fetches are among these.
+    streams: BTreeMap<LeaseId, CopyStreams>,
     /// Listed rows of this keeper without an offer, each with the time of the next try to withdraw it.
     stale: BTreeMap<PublicationId, Instant>,
     /// Folders whose lists from an earlier run may name withdrawn files.
@@ -58,20 +82,27 @@ pub(super) struct OfferedCopies {
 impl OfferedCopies {
     /// Finds the copy of a row, and the token that ends its streams. There is none while members may still revoke it.
     pub(super) fn find(
-        &self,
+        &mut self,
         publication: &PublicationId,
         now: Instant,
-    ) -> Option<(LeaseId, Option<CancellationToken>)> {
+    ) -> Option<(LeaseId, Option<Arc<CancellationToken>>)> {
         let id = *self.ids.get(publication)?;
         Some((id, self.find_served(id, now)))
     }
 
     /// Returns the token that ends the streams of a copy, if it is served.
-    pub(super) fn find_served(&self, id: LeaseId, now: Instant) -> Option<CancellationToken> {
-        self.copies.get(&id).filter(|copy| copy.serves_from <= now).map(|copy| copy.ended.clone())
+    pub(super) fn find_served(&mut self, id: LeaseId, now: Instant) -> Option<Arc<CancellationToken>> {
+        self.copies.get(&id).filter(|copy| copy.serves_from <= now)?;
+        if let Some(ended) = self.streams.get(&id).and_then(|streams| streams.0.upgrade()) {
+            return Some(ended);
+        }
+        let ended = Arc::new(CancellationToken::new());
+        self.streams.insert(id, CopyStreams(Arc::downgrade(&ended)));
+        Some(ended)
     }
 
     fn remove(&mut self, id: LeaseId) {
+        self.streams.remove(&id);
         if let Some(offer) = self.copies.remove(&id).as_ref().and_then(|copy| copy.offers.first()) {
             self.ids.remove(&offer.id());
         }
@@ -85,7 +116,7 @@ impl OfferedCopies {
         !self.stale.is_empty()
     }
 
-    fn insert(&mut self, copy: &KeptCopy, row: CopyRow, offers: Vec<Offer>, was_unlisted: bool, now: Instant) {
+    fn insert(&mut self, copy: &KeptCopy, row: CopyRow, offers: Box<[Offer]>, was_unlisted: bool, now: Instant) {
         let before = self.copies.remove(&copy.id());
         before.iter().filter_map(|it| it.offers.first()).for_each(|offer| _ = self.ids.remove(&offer.id()));
         self.ids.extend(offers.first().map(|offer| (offer.id(), copy.id())));
@@ -93,9 +124,7 @@ impl OfferedCopies {
         let wait = if was_unlisted { REVOCATIONS_ARRIVE_WITHIN } else { Duration::ZERO };
         let serves_from = before.as_ref().map_or(now + wait, |before| before.serves_from);
         // Streams to the last row go on.
-        let ended = before.map(|before| before._guard.disarm()).unwrap_or_default();
-        let _guard = ended.clone().drop_guard();
-        self.copies.insert(copy.id(), OfferedCopy { offers, row, serves_from, ended, _guard });
+        self.copies.insert(copy.id(), OfferedCopy { offers, row: row.into(), serves_from });
     }
 
     pub(super) fn is_keepers_row(&self, id: PublicationId) -> bool {
@@ -104,8 +133,8 @@ impl OfferedCopies {
 }
 
 impl Keeper {
-    fn open_handle(&self) -> Handle {
-        self.node.handle().clone().without_anonymity()
+    fn offer(&self, row: Announcement) -> Offer {
+        Offer::new(self.shared.open_handle.clone(), row)
     }
 
     /// Derives the secret of a row. After a restart, the keeper takes over the same rows.
@@ -130,8 +159,7 @@ impl Keeper {
         }
         let row = Announcement { secret: self.derive_secret(&[]), payload: Vec::new(), expiry_day: u32::MAX };
         let payload = state.declined.add_to(KeeperMark::encode(identity, &row.key()), identity, &row.key());
-        let keeper =
-            (self.open_handle().offer_row(Announcement { payload, ..row }), state.declined.clone(), clock.now());
+        let keeper = (self.offer(Announcement { payload, ..row }), state.declined.clone(), clock.now());
         offered.earlier_keeper = offered.keeper.replace(keeper).map(|(offer, ..)| offer);
     }
 
@@ -169,12 +197,13 @@ impl Keeper {
     fn review_rows(&self) -> Vec<(Arc<KeptCopy>, CopyRow)> {
         let today = self.node.today();
         let (ledger, offered) = (self.copies().ledger(), &mut self.state().offered);
+        offered.streams.retain(|_, streams| streams.0.strong_count() > 0);
         let mut unlisted: Vec<_> =
             offered.copies.keys().filter(|id| !ledger.copies.contains_key(id)).copied().collect();
         let mut due = Vec::new();
         for (id, copy) in ledger.copies.iter() {
             match (ledger.describe_row(copy, today), offered.copies.get(id)) {
-                (Some(row), before) if before.is_none_or(|it| it.row != row) => due.push((copy.clone(), row)),
+                (Some(row), before) if before.is_none_or(|it| it.row != row.into()) => due.push((copy.clone(), row)),
                 (None, Some(_)) => unlisted.push(*id),
                 _ => {}
             }
@@ -188,7 +217,6 @@ impl Keeper {
     }
 
     async fn announce_due(&self, due: Vec<(Arc<KeptCopy>, CopyRow)>, folder: &KeptFolder) -> Result<(), NodeProblem> {
-        let handle = self.open_handle();
         let (keeper, read_from) = (self.clone(), folder.clone());
         let describe = move || {
             Ok(due.into_iter().map(|(copy, row)| (keeper.describe_copy(&copy, row, &read_from), copy, row)).collect())
@@ -198,7 +226,7 @@ impl Keeper {
             match rows {
                 Some(rows) => {
                     let was_unlisted = self.copies().note_listed(copy.id());
-                    let offers = rows.into_iter().map(|it| handle.offer_row(it)).collect();
+                    let offers = rows.into_iter().map(|it| self.offer(it)).collect();
                     self.state().offered.insert(&copy, row, offers, was_unlisted, self.node.clock().now());
                 }
                 None => {
@@ -245,7 +273,7 @@ impl Keeper {
         }
         for row in rows {
             // Only the node that has announced a row can withdraw it. Dropping the offer does that.
-            let offer = self.open_handle().offer_row(row);
+            let offer = self.offer(row);
             tasks::spawn(async move { offer.wait_until_held(Duration::ZERO).await });
         }
     }

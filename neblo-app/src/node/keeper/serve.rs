@@ -79,7 +79,7 @@ impl LocalSource for Keeper {
         let id = self.copies().ledger().copies.values().find(|it| it.root() == *root && it.is_whole())?.id();
         let reader = self.copies().read(id, self.node.today()).filter(|_| self.is_serving())?;
         let disk = self.node.disks.find(reader.files.path());
-        let served = Arc::new(ServedCopy::new(self.clone(), reader, self.node.stopping.clone()));
+        let served = Arc::new(ServedCopy::new(self.clone(), reader, Arc::new(self.node.stopping.clone())));
         let upload = RateLimiter::with_clock(None, self.node.clock().clone());
         let (here, there) = tokio::io::duplex(LOCAL_BUFFER);
         tasks::spawn(async move {
@@ -95,11 +95,11 @@ pub(super) struct ServedCopy {
     pub(super) keeper: Keeper,
     runtime: runtime::Handle,
     pub(super) reader: CopyReader,
-    ended: CancellationToken,
+    ended: Arc<CancellationToken>,
 }
 
 impl ServedCopy {
-    pub(super) fn new(keeper: Keeper, reader: CopyReader, ended: CancellationToken) -> Self {
+    pub(super) fn new(keeper: Keeper, reader: CopyReader, ended: Arc<CancellationToken>) -> Self {
         Self { keeper, runtime: runtime::Handle::current(), reader, ended }
     }
 

@@ -71,7 +71,7 @@ impl Keeper {
                 && growth.wait_for_start().await
             {
                 let reader = self.copies().read_growing(id, self.node.today())?;
-                let ended = self.state().jobs.child_token();
+                let ended = Arc::new(self.state().jobs.child_token());
                 return Some(GrowingCopy { copy: ServedCopy::new(self.clone(), reader, ended), growth: Some(growth) });
             }
             let reader = self.copies().read(id, self.node.today()).filter(|reader| reader.copy.is_whole());

@@ -125,7 +125,7 @@ impl PartFile {
                 // first, because a part file without it would count as a file of the user.
                 let progress = encode_progress(root, len, Ranges::new(), &ranges)?;
                 if len <= MAX_SHORT {
-                    fs::write(&ranges, &progress).map_err(|e| PartError::write(&ranges, progress.len() as u64, e))?;
+                    finish::create(&ranges, &progress)?;
                 } else {
                     finish::replace(&ranges, &progress)?;
                 }

@@ -20,6 +20,7 @@ use crate::{
             Metadata,
             inside::FileList,
             publisher::{Publisher, Signatures},
+            unlisted::{is_unlisted_row, looks_unlisted},
             versions::read_replaced,
         },
         query::Query,
@@ -121,14 +122,20 @@ pub(crate) struct Listing {
     /// Lists of files by their folder, and the folder of each.
     inside: BTreeMap<(Root, RowId), Inside>,
     folders: BTreeMap<RowId, Root>,
+    /// Only the root in a link tells which of these is meant, so no index can.
+    unlisted: BTreeMap<RowId, Box<Hit>>,
 }
 
 impl Listing {
-    /// Adds a row, or replaces it. It ignores rows that are neither files, folders nor lists of files. `arrival` grows with time.
+    /// Adds a row, or replaces it. It ignores rows that are neither publications nor lists of files. `arrival` grows with time.
     pub(crate) fn insert(&mut self, hit: Hit, arrival: u64) {
-        let Hit { key, expiry_day, payload, subgroup, registration, .. } = hit;
-        let place = (subgroup, registration);
+        let place = (hit.subgroup, hit.registration);
         self.remove(place);
+        if looks_unlisted(&hit.payload) {
+            self.unlisted.insert(place, Box::new(hit));
+            return;
+        }
+        let Hit { key, expiry_day, payload, .. } = hit;
         if let Ok(metadata) = Metadata::decode(&payload) {
             if metadata.is_listed() {
                 let (age, is_folder) = ((Metadata::decode_since(&payload), arrival), metadata.kind == Kind::Collection);
@@ -153,6 +160,7 @@ impl Listing {
                 self.successors.remove(&(earlier, place));
             }
         }
+        self.unlisted.remove(&place);
         if let Some(folder) = self.folders.remove(&place) {
             self.inside.remove(&(folder, place));
         }
@@ -163,7 +171,11 @@ impl Listing {
         places.filter_map(|(_, place)| Some((*place, self.listed.get(place)?.as_ref())))
     }
 
-    /// Lists the rows that offer some content. It reads no others.
+    fn list_unlisted(&self, root: Root) -> impl Iterator<Item = &Hit> {
+        self.unlisted.values().map(Box::as_ref).filter(move |hit| is_unlisted_row(&hit.payload, &root, &hit.key))
+    }
+
+    /// Lists the rows that offer some content. Only without a listed one, it looks at the unlisted rows.
     pub(crate) fn list_hits(&self, root: Root) -> Vec<Hit> {
         let mut hits = Vec::new();
         for ((subgroup, registration), listed) in self.list_with_root(root) {
@@ -171,12 +183,19 @@ impl Listing {
             let payload = listed.payload.clone();
             hits.push(Hit { key, expiry_day, payload, subgroup, registration, reference: None });
         }
+        if hits.is_empty() {
+            hits.extend(self.list_unlisted(root).cloned());
+        }
         hits
     }
 
-    /// Lists the publisher of each of those.
-    pub(crate) fn list_publishers(&self, root: Root) -> Vec<Publisher> {
-        self.list_with_root(root).map(|(_, listed)| listed.signatures().publisher).collect()
+    /// Lists the publisher of each listed row of some content. `None` if it has no row at all.
+    pub(crate) fn list_publishers(&self, root: Root) -> Option<Vec<Publisher>> {
+        let publishers: Vec<_> = self.list_with_root(root).map(|(_, listed)| listed.signatures().publisher).collect();
+        if publishers.is_empty() && self.list_unlisted(root).next().is_none() {
+            return None;
+        }
+        Some(publishers)
     }
 
     /// Finds up to `limit` files and folders, one for each content. Whole words come before parts of words.

@@ -344,6 +344,20 @@ fn a_short_list_is_the_beginning_of_the_long_one() {
 }
 
 #[test]
+fn an_unlisted_row_is_found_by_its_root_alone_until_it_goes() {
+    let mut listing = Listing::default();
+    for row in [1, 2] {
+        list(&mut listing, row.into(), crate::formats::metadata::unlisted::write_unlisted(&[row; 32], &[0; 32]));
+    }
+    assert_eq!(Vec::from_iter(listing.list_hits([2; 32]).iter().map(|hit| hit.registration)), [2]);
+    assert_eq!(listing.list_publishers([2; 32]), Some(Vec::new()));
+    assert!(find_names(&listing, "*", Order::Date).is_empty());
+    listing.remove((OverlayAddr(1), 2));
+    assert!(listing.list_hits([2; 32]).is_empty());
+    assert_eq!(listing.list_publishers([2; 32]), None);
+}
+
+#[test]
 fn only_the_key_of_a_row_makes_it_outdated() {
     let version = |number: u8, replaced: u8| {
         let mut folder = Metadata::collection("trip".into(), [number; 32], 10, 50);

@@ -197,6 +197,12 @@ impl Store {
         self.execute(sql, params![state.code(), error, self.unix_now(), id]).map(drop)
     }
 
+    /// Saves that a download is complete, with the number of bytes received.
+    pub(crate) fn finish_download(&self, id: DownloadId, present: u64) -> Result<(), StoreError> {
+        let sql = "UPDATE downloads SET state = ?, present = ?, error = NULL, updated = ? WHERE id = ?";
+        self.execute(sql, params![DownloadState::Done.code(), present.cast_signed(), self.unix_now(), id]).map(drop)
+    }
+
     /// Identifies the folder in which a download began, as the node has saved it.
     pub(crate) fn download_place(&self, id: DownloadId) -> Result<Option<String>, StoreError> {
         self.read_value("SELECT place FROM downloads WHERE id = ?", [id])

@@ -21,8 +21,8 @@ use crate::{
     tasks,
 };
 
-/// Most downloads under way. A publisher serves twice as many, and has other readers too.
-const MAX_UNDER_WAY: usize = 12;
+/// Most downloads under way. A publisher serves half as many again, and has other readers too.
+const MAX_UNDER_WAY: usize = 16;
 
 /// A request that went out before its turn.
 pub(super) struct EarlyRequest {

@@ -166,6 +166,7 @@ impl Copies {
             ledger.duty.add_days(label.into_iter().flat_map(|label| label.duty_days));
             ledger.check_round = ledger.check_round.saturating_add(u32::from(!is_clean));
             ledger.strays = strays;
+            ledger.copies.forget_ranking();
             let changed = copies.into_values().filter(|it| ledger.copies.get(&it.id()) != Some(it));
             changed.map(Arc::unwrap_or_clone).collect()
         };

@@ -11,6 +11,7 @@ use crate::{
         kept_copy::{CopyState, KeptCopy, Standing},
         lease::LeaseId,
     },
+    node::keeper::is_tiny,
     storage::{
         content::{MAX_SMALL, Root},
         kept_files::KeptFiles,
@@ -84,9 +85,12 @@ impl Copies {
         Ok(())
     }
 
-    /// Lists root and length of the files that a copy lacks, in the order in which friends fetch them. `None` if it lacks its list.
+    /// Lists root and length of the files that a copy lacks, in the order in which friends fetch them. `None` if it lacks its beginning.
     pub(in crate::node::keeper) fn list_missing(&self, id: LeaseId) -> Result<Option<Vec<(Root, u64)>>, CopyError> {
         let (copy, files) = self.find_files(id)?;
+        if is_tiny(&copy) && copy.state == CopyState::Fetching && !files.has_attributes(&copy.root()) {
+            return Ok(None);
+        }
         let is_missing = |(root, len): &(Root, u64)| copy.corrupt.contains(root) || !files.has(root, *len);
         let all = list_all(&copy, &files).filter(|_| copy.metadata.len > 0 || files.exists(&copy.root()));
         Ok(all.map(|all| all.into_iter().filter(is_missing).collect()))

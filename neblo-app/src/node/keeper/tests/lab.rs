@@ -386,7 +386,7 @@ impl Lab {
 }
 
 fn begin(version: &Version) -> Beginning {
-    Beginning { list: Some(version.list.bytes.clone()), attributes: Vec::new() }
+    Beginning { content: Some(version.list.bytes.clone()), attributes: Vec::new() }
 }
 
 fn encode(content: &dyn Content, len: u64) -> Result<Vec<u8>, crate::storage::content::ContentError> {

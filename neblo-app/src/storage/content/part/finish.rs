@@ -70,6 +70,16 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), PartError> {
     }
 }
 
+/// Writes a small file without a sync. It replaces whatever has the name, and follows no link.
+pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<(), PartError> {
+    match File::create_new(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => replace(path, bytes),
+        created => created
+            .and_then(|mut file| file.write_all(bytes))
+            .map_err(|error| PartError::write(path, bytes.len() as u64, error)),
+    }
+}
+
 /// Overwrites the file within the space it already has.
 fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let file = OpenOptions::new().write(true).truncate(false).open(path)?;
