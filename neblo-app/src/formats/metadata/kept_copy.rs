@@ -50,7 +50,7 @@ pub(crate) struct KeptCopy {
     pub(crate) since_day: Option<u32>,
     pub(crate) lease: Lease,
     /// The lease before the last renewal, and the first day on which the row no longer shows it.
-    pub(crate) earlier_lease: Option<(Lease, u32)>,
+    pub(crate) earlier_lease: Option<Box<(Lease, u32)>>,
     pub(crate) state: CopyState,
     pub(crate) standing: Standing,
     /// The publisher's signed rows behind `standing` and `withdrawn`.
@@ -148,7 +148,7 @@ impl KeptCopy {
 
     /// Returns whether its publisher has signed its leases. Anybody may have written to a disk.
     pub(crate) fn is_signed(&self) -> bool {
-        let mut leases = self.earlier_lease.iter().map(|(lease, _)| lease).chain([&self.lease]);
+        let mut leases = self.earlier_lease.as_deref().map(|(lease, _)| lease).into_iter().chain([&self.lease]);
         leases.all(|lease| lease.id == self.id() && lease.is_signed_for(&self.metadata))
     }
 
@@ -221,7 +221,7 @@ mod tests {
         let lease = Lease::sign([1; 32], 7, 100, &photo).unwrap();
         KeptCopy {
             standing: Standing::Replaced(80),
-            earlier_lease: Some((lease, 77)),
+            earlier_lease: Some(Box::new((lease, 77))),
             revocations: vec![vec![1, 200]],
             withdrawn: [[4; 32]].into(),
             ..KeptCopy::new(photo, Some(70), lease, 70 * 86_400)

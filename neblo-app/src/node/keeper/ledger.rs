@@ -119,8 +119,9 @@ impl Ledger {
             false => self.duty.find_end_day(lease.last_day, copy.admitted_day(), today),
         };
         // A row that changed with each renewal would show everybody when its publisher was online.
-        let earlier = copy.earlier_lease.filter(|(lease, until)| today < *until && find_end_day(*lease) >= today);
-        let lease = earlier.map_or(copy.lease, |(lease, _)| lease);
+        let earlier =
+            copy.earlier_lease.as_deref().filter(|(lease, until)| today < *until && find_end_day(*lease) >= today);
+        let lease = earlier.map_or(copy.lease, |(lease, _)| *lease);
         let is_whole = copy.state == CopyState::Whole;
         Some(CopyRow { lease, expiry_day: find_end_day(lease), is_whole, withdrawn: copy.withdrawn.len() })
     }
@@ -134,7 +135,8 @@ impl Ledger {
             return None;
         }
         let grid_day = (today / LEASE_GRID_DAYS).saturating_add(1).saturating_mul(LEASE_GRID_DAYS);
-        let earlier_lease = self.describe_row(copy, today).filter(|_| !is_correction).map(|row| (row.lease, grid_day));
+        let earlier_lease =
+            self.describe_row(copy, today).filter(|_| !is_correction).map(|row| Box::new((row.lease, grid_day)));
         Some(KeptCopy { lease, earlier_lease, ..KeptCopy::clone(copy) })
     }
 

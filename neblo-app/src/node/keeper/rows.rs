@@ -244,8 +244,7 @@ impl Keeper {
         {
             let (leases, offered) = (self.node.catalogue.leases.read(), &mut self.state().offered);
             (rows, folders) = (Vec::new(), std::mem::take(&mut offered.unswept));
-            let copies = leases.iter().filter(|row| row.holder.is_some_and(|holder| holder.keeper == me));
-            let copies = copies.map(|row| (&row.hit, row.lease.id.to_bytes(), Some(row.root)));
+            let copies = leases.copies_at(me).map(|row| (&row.hit, row.lease.id.to_bytes(), Some(row.root)));
             let own = leases.keepers().filter(|(keeper, hit)| *keeper == me && !offered.is_keepers_row(hit.id()));
             let mut stale = BTreeMap::new();
             for (hit, name, root) in copies.chain(own.map(|(_, hit)| (hit, Vec::new(), None))) {

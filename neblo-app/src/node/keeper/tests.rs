@@ -11,13 +11,17 @@ use neblo_durable::Durability;
 use self::lab::{FIRST_DAY, File, Lab, list_below};
 use super::{
     choices::{adopt_named, read_order},
-    copies::KeepOrder,
+    copies::{Beginning, KeepOrder},
 };
 use crate::{
-    formats::metadata::lease::{Lease, LeaseId},
+    formats::metadata::{
+        Metadata,
+        kept_copy::KeptCopy,
+        lease::{Lease, LeaseId},
+    },
     frontend::api::{KeeperTrouble, KeptState::*},
     storage::{
-        content::MAX_SMALL,
+        content::{Attributes, MAX_SMALL},
         store::{FILE_NAME, RefusedCopy},
     },
 };
@@ -51,6 +55,39 @@ fn a_refusal_outlasts_the_database() {
     lab.set_offered(true);
     lab.run_round(usize::MAX);
     assert_eq!(lab.find_state(id), None);
+}
+
+#[test]
+fn the_admissions_of_one_round_each_push_out_one_ended_copy() {
+    let mut lab = Lab::start();
+    lab.keep(750_000, None).unwrap();
+    let publish = |lab: &mut Lab, seed| lab.publish(&[&File::random(seed, 100_000)]);
+    let old = [1, 2, 3, 4, 5, 6].map(|seed| publish(&mut lab, seed));
+    lab.run_days(1);
+    lab.set_offered(false);
+    lab.run_days(40);
+    let new = [7, 8, 9, 10].map(|seed| publish(&mut lab, seed));
+    lab.run_days(1);
+    assert_eq!(new.map(|id| lab.find_state(id)), [Some(Kept); 4]);
+    assert_eq!(Vec::from_iter(old.into_iter().filter_map(|id| lab.find_state(id))), [Ended; 2]);
+}
+
+#[test]
+fn a_tiny_file_is_not_finished_if_a_power_cut_has_taken_its_date() {
+    let (mut lab, file) = (Lab::start(), File::random(1, 500));
+    lab.keep(SIZE, None).unwrap();
+    lab.run_round(0);
+    let metadata = Metadata::file("note".to_owned(), file.root(), 500);
+    let lease = Lease::sign([1; 32], 0, FIRST_DAY + 7, &metadata).unwrap();
+    let copy = KeptCopy::new(metadata, None, lease, u64::from(FIRST_DAY) * 86_400);
+    let beginning =
+        Beginning { content: Some(file.bytes.clone()), attributes: vec![Attributes(true, Default::default())] };
+    lab.copies().admit(copy, &beginning, FIRST_DAY).unwrap();
+    assert_eq!(lab.copies().list_missing(lease.id), Ok(Some(Vec::new())));
+    fs::write(lab.locate(lease.id, &file).with_extension("attributes"), []).unwrap();
+    assert_eq!(lab.copies().list_missing(lease.id), Ok(None));
+    lab.copies().mend_beginning(lease.id, &beginning).unwrap();
+    assert_eq!(lab.copies().list_missing(lease.id), Ok(Some(Vec::new())));
 }
 
 #[test]

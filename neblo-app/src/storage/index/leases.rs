@@ -68,6 +68,8 @@ pub(crate) struct Leases {
     ids: BTreeMap<RowId, LeaseId>,
     roots: BTreeSet<(Root, RowId)>,
     keepers: BTreeMap<RowId, (PeerId, Hit)>,
+    /// The number of copies that each keeper lists.
+    copy_counts: BTreeMap<PeerId, usize>,
     /// The digest of each.
     listed_revocations: BTreeMap<RowId, [u8; 32]>,
     /// All that this node has seen or made, also in earlier runs.
@@ -79,6 +81,10 @@ impl Leases {
     pub(crate) fn insert(&mut self, place: RowId, row: KeepingRow, today: u32) -> Option<RevocationRow> {
         match row {
             KeepingRow::Leased(row) => {
+                if let Some(holder) = row.holder {
+                    let count = self.copy_counts.entry(holder.keeper).or_default();
+                    *count = count.saturating_add(1);
+                }
                 self.ids.insert(place, row.lease.id);
                 self.roots.insert((row.root, place));
                 self.leased.insert((row.lease.id, place), row);
@@ -97,6 +103,11 @@ impl Leases {
             && let Some(row) = self.leased.remove(&(id, place))
         {
             self.roots.remove(&(row.root, place));
+            if let Some(holder) = row.holder
+                && let Some(count @ 2..) = self.copy_counts.remove(&holder.keeper)
+            {
+                self.copy_counts.insert(holder.keeper, count.saturating_sub(1));
+            }
         }
         self.keepers.remove(&place);
         self.listed_revocations.remove(&place);
@@ -148,8 +159,8 @@ impl Leases {
 
     /// Lists the revocations of the copies in the catalogue. Their keepers may not know them.
     pub(crate) fn list_due_revocations(&self) -> Vec<RevocationRow> {
-        let copies: BTreeSet<_> = self.iter().filter(|row| row.holder.is_some()).map(|row| row.lease.id).collect();
-        copies.into_iter().flat_map(|id| self.revocations.list_rows(id)).cloned().collect()
+        let with_copies = self.revocations.list_versions().filter(|id| self.holders(*id).next().is_some());
+        with_copies.flat_map(|id| self.revocations.list_rows(id)).cloned().collect()
     }
 
     /// Lists the digests of the revocations that have a row.
@@ -164,6 +175,12 @@ impl Leases {
     /// Returns all rows with a lease, sorted by it.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &LeasedRow> {
         self.leased.values().map(Box::as_ref)
+    }
+
+    /// Returns the rows of one keeper's copies. It reads no row if that has none.
+    pub(crate) fn copies_at(&self, keeper: PeerId) -> impl Iterator<Item = &LeasedRow> {
+        let count = self.copy_counts.get(&keeper).copied().unwrap_or(0);
+        self.iter().filter(move |row| row.holder.is_some_and(|holder| holder.keeper == keeper)).take(count)
     }
 
     pub(crate) fn find_row(&self, place: RowId) -> Option<&LeasedRow> {

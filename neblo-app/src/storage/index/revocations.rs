@@ -117,6 +117,10 @@ impl Revocations {
         self.versions.get(&id).filter(|known| known.whole.is_none()).map(|known| &known.changes)
     }
 
+    pub(super) fn list_versions(&self) -> impl Iterator<Item = LeaseId> {
+        self.versions.keys().copied()
+    }
+
     pub(super) fn list_rows(&self, id: LeaseId) -> &[RevocationRow] {
         self.versions.get(&id).map_or(&[], |known| &known.rows)
     }

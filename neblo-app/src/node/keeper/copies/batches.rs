@@ -17,7 +17,7 @@ impl Copies {
         self.update(lease.id, |copy| {
             if renewed.is_some() {
                 // Its row stays as it is until the batch, and so does the lack of one.
-                (copy.lease, copy.earlier_lease) = (lease, row.map(|row| (row.lease, u32::MAX)));
+                (copy.lease, copy.earlier_lease) = (lease, row.map(|row| Box::new((row.lease, u32::MAX))));
                 (copy.is_hidden, copy.batch) = (row.is_none(), Some(batch));
             } else if copy.is_hidden && !copy.is_whole() {
                 copy.batch = Some(batch);
