@@ -21,7 +21,7 @@ use crate::{
         query::Query,
         root::Root,
     },
-    node::failure,
+    node::{failure, run_blocking},
     problem::NodeProblem,
 };
 
@@ -76,13 +76,16 @@ impl Context {
     ) -> Result<Option<(SignedVersion, Metadata)>, NodeProblem> {
         let key = *key;
         let read = move |payload: &[u8]| open_version(payload, &key).or_else(|| Metadata::decode(payload).ok());
-        let verify = |payload: &[u8]| {
+        let verify = move |payload: &[u8]| {
             let metadata = read(payload)?;
             Some((SignedVersion::verify(&metadata, &key)?, metadata))
         };
         if !is_secret && self.catalogue.state() == CatalogueState::Whole {
             let payloads = self.catalogue.signed.read().list(key);
-            let latest = payloads.iter().filter_map(|it| verify(it)).max_by_key(|(version, _)| version.number);
+            // Anybody can announce thousands of rows that name the key.
+            let verify_all =
+                move || Ok(payloads.iter().filter_map(|it| verify(it)).max_by_key(|(version, _)| version.number));
+            let latest = run_blocking(verify_all).await?;
             if latest.is_some() {
                 return Ok(latest);
             }
