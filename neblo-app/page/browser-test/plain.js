@@ -14,18 +14,15 @@ function start() {
     document.querySelector('ul').innerHTML = '<li>A name <button>Get</button></li>'.repeat(rows);
   }
 
-  async function listFiles(entry) {
-    if (entry.isFile) return [entry];
-    const reader = entry.createReader();
-    const found = [];
-    for (let batch; (batch = await new Promise((done, fail) => reader.readEntries(done, fail))).length; ) found.push(...batch);
-    return found;
+  async function listFiles(dropped) {
+    const handle = await dropped;
+    return handle.kind === 'file' ? [handle] : Array.fromAsync(handle.values());
   }
 
   /** Chromium sends a long file fastest from the disk, and short ones together from memory. */
-  async function* openBodies(entries) {
-    while (entries.length) {
-      const files = await Promise.all(entries.splice(0, BATCH_FILES).map(entry => new Promise((done, fail) => entry.file(done, fail))));
+  async function* openBodies(handles) {
+    while (handles.length) {
+      const files = await Promise.all(handles.splice(0, BATCH_FILES).map(handle => handle.getFile()));
       yield* files[0].size > LONG_FILE ? files : [new Blob(files).arrayBuffer()];
     }
   }
@@ -43,7 +40,7 @@ function start() {
   addEventListener('dragover', event => event.preventDefault());
   addEventListener('drop', event => {
     event.preventDefault();
-    upload([...event.dataTransfer.items].map(item => item.webkitGetAsEntry()));
+    upload([...event.dataTransfer.items].map(item => item.getAsFileSystemHandle()));
   });
   answer(100);
 }
