@@ -9,6 +9,9 @@ const LIST_EVERY = 5;
 /** A node that is not back after this time has failed to start. */
 const RESTARTS_WITHIN = 60_000;
 
+/** After a drawing, news of work under way wait so many times as long as it took. */
+const PACE = 5;
+
 const ALWAYS = ['status', 'use', 'wishes', 'transfers', 'connections'];
 const LISTS = ['media', 'publications', 'exposed', 'transfers/missing'];
 
@@ -36,6 +39,8 @@ export const state = {
 
 const listeners = { change: [], poll: [], forget: [] };
 let isChangeDue = false;
+/** The time before which `redrawPaced` does not draw, and its timer. */
+let [pausedUntil, pacedDraw] = [0, null];
 /** Each reading of the node's state has a number. For each part of `state`, this has the one that it is from. */
 const readAt = new Map();
 let readings = 0;
@@ -48,8 +53,19 @@ export function redraw() {
   isChangeDue = true;
   queueMicrotask(() => {
     isChangeDue = false;
+    clearTimeout(pacedDraw);
+    pacedDraw = null;
+    const began = performance.now();
     listeners.change.forEach(listener => listener());
+    pausedUntil = performance.now() + PACE * (performance.now() - began);
   });
+}
+
+/** Does the same for work that may report hundreds of times a second. Drawing each report would take longer than the work. */
+export function redrawPaced() {
+  const pause = pausedUntil - performance.now();
+  if (pause > 0) pacedDraw ??= setTimeout(redraw, pause);
+  else redraw();
 }
 
 /** The tabs of this browser. */
@@ -145,7 +161,7 @@ export async function act(place, work, changes) {
   const action = { isDone: false };
   running.set(place, action);
   problems.delete(place);
-  redraw();
+  redrawPaced();
   try {
     await work();
   } catch (problem) {
@@ -155,7 +171,7 @@ export async function act(place, work, changes) {
   if (!changes || problems.has(place)) await pollAfterAction();
   else if (changes.length) await read(changes);
   if (running.get(place) === action) running.delete(place);
-  redraw();
+  redrawPaced();
 }
 
 /** Waits until the node can share. */

@@ -6,7 +6,7 @@ import { post, postFiles, put, stream } from '../api.js';
 import { h } from '../dom.js';
 import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, isRunning, nameNetwork, readPublication, redraw, state, waitUntilReady } from '../state.js';
+import { act, findProblem, isRunning, nameNetwork, readPublication, redraw, redrawPaced, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
 import { STEP, button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
 
@@ -98,7 +98,7 @@ async function copy(draft) {
       else await put(`/v1/drafts/${draft.id}?${describe(batch[0])}`, batch[0].file, signal);
       draft.done += measure(batch);
       draft.copied += batch.length;
-      redraw();
+      redrawPaced();
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, send));
@@ -149,7 +149,7 @@ function publish(draft) {
       }
     });
     drafts = drafts.filter(it => it !== draft);
-  }, changes).finally(() => ((draft.isSharing = false), redraw()));
+  }, changes).finally(() => ((draft.isSharing = false), redrawPaced()));
 }
 
 function discard(draft) {
