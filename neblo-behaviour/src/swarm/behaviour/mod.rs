@@ -118,7 +118,7 @@ use super::tasks::Tasks;
 ///   [`SwarmConfig::with_closing_connections`] allows more.
 /// - **Sleep:** it notices when the machine has slept, and checks each connection before it uses that again.
 /// - **Speed:** `Version::V1Lazy` saves a round trip for each substream. Set it with
-///   `libp2p_swarm::Config::with_substream_upgrade_protocol_override`.
+///   `libp2p_swarm::Config::with_substream_upgrade_protocol_override`. Over `libp2p-quic`, it can lose identify's pushes.
 pub struct Behaviour {
     node: Node<PeerId>,
     me: PeerId,

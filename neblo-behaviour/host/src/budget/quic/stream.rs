@@ -12,6 +12,8 @@ use crate::budget::{COPY_BUFFER, Charge, STREAM};
 
 /// Shortest read that suggests more data, if it fills its buffer. Such a stream counts as unread without a further check.
 const LONG_READ: usize = 4 * 1024;
+/// Most bytes with which multistream-select confirms a protocol.
+const MAX_CONFIRMATION: usize = 256;
 
 /// Counters that all streams of a connection share. They need no lock, because the library wakes streams under its own.
 #[derive(Debug, Default)]
@@ -79,6 +81,8 @@ pub(crate) struct Stream {
     ahead: Option<io::Result<u8>>,
     /// The size of the reader's own buffer, at most.
     copied: usize,
+    /// Bytes written so far.
+    written: usize,
     /// Whether the last write had to wait.
     is_blocked: bool,
     /// All but the data in the connection's windows.
@@ -90,7 +94,8 @@ impl Stream {
         charge.set(STREAM);
         let arrival = Arc::new(Arrival { state: EMPTY.into(), reader: AtomicWaker::new(), traffic });
         let ((send, receive), waker) = (halves, arrival.clone().into());
-        let mut stream = Self { send, receive, arrival, waker, ahead: None, copied: 0, is_blocked: false, charge };
+        let mut stream =
+            Self { send, receive, arrival, waker, ahead: None, copied: 0, written: 0, is_blocked: false, charge };
         stream.read_ahead();
         stream
     }
@@ -114,6 +119,20 @@ impl Stream {
             Poll::Pending | Poll::Ready(Ok(0)) => None,
             Poll::Ready(read) => Some(read.map(|_| byte[0])),
         };
+    }
+
+    /// Writes, and discards the first bytes if the peer no longer reads.
+    ///
+    /// A peer that negotiates lazily may send its message, and drop the stream before the protocol is confirmed. Identify pushes that way.
+    /// If the confirmation failed, libp2p would discard the message.
+    fn poll_send(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize, noq::WriteError>> {
+        let may_confirm = self.written.saturating_add(bytes.len()) <= MAX_CONFIRMATION;
+        let written = match ready!(Pin::new(&mut self.send).poll_write(cx, bytes)) {
+            Err(noq::WriteError::Stopped(_)) if may_confirm => bytes.len(),
+            written => written?,
+        };
+        self.written = self.written.saturating_add(written);
+        Poll::Ready(Ok(written))
     }
 
     fn set_blocked(&mut self, is_blocked: bool) {
@@ -163,7 +182,7 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.send).poll_write(cx, bytes);
+        let written = self.poll_send(cx, bytes);
         self.set_blocked(written.is_pending());
         let traffic = &self.arrival.traffic;
         if let Poll::Ready(Ok(written)) = written {

@@ -156,6 +156,28 @@ async fn it_talks_to_libp2p_as_client_and_as_server() {
     .await;
 }
 
+/// Identify tells in this way that a node has begun to relay.
+#[tokio::test]
+async fn a_message_arrives_although_its_sender_has_not_waited_for_the_confirmation() {
+    run(async {
+        let (mut one, mut other) = (Node::start_own(usize::MAX).await, Node::start_own(usize::MAX).await);
+        let at = other.at;
+        let (mut near, mut far, _) = one.connect(&mut other, at, REUSE).await;
+        let (mut sending, mut receiving) = near.open(&mut far).await;
+        sending.write_all(b"message").await.unwrap();
+        sending.close().await.unwrap();
+        drop(sending);
+        // After this, the receiver knows that nobody reads.
+        near.transfer(&mut far).await;
+        receiving.write_all(b"/multistream/1.0.0\n/ipfs/id/push/1.0.0\n").await.unwrap();
+        let mut received = Vec::new();
+        receiving.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, b"message");
+        assert!(receiving.write_all(&[0; 1_000]).await.is_err());
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn dials_leave_from_the_listening_port_until_it_closes() {
     run(async {
