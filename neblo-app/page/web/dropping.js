@@ -1,5 +1,5 @@
-// Reads the files and folders that the user drops or chooses. Each becomes `{ name, isFolder, list }`. `list` returns `{ path, open }` for
-// each of its files. The path begins with its name, and `open` returns the `File`.
+// Reads the files and folders that the user drops or chooses. Each becomes `{ name, isFolder, list }`, and a file has its `size` too.
+// `list` returns `{ path, open }` for each of its files. The path begins with its name, and `open` returns the `File`.
 
 import { findRole, isPicture } from './albums.js';
 import { splitName } from './format.js';
@@ -27,7 +27,7 @@ function readDropped(item) {
   return { name: entry.name, isFolder: true, list: () => listEntry(entry, entry.name, handle) };
 }
 
-const readFile = file => ({ name: file.name, isFolder: false, list: async () => [{ path: file.name, open: () => file }] });
+const readFile = file => ({ name: file.name, isFolder: false, size: file.size, list: async () => [{ path: file.name, open: () => file }] });
 
 /** Chromium opens a file three times as fast by its handle. But it gives none for some names and folders, so only the entries say what is there. */
 async function listEntry(entry, path, handle) {

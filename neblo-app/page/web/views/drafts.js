@@ -6,7 +6,7 @@ import { post, postFiles, put, stream } from '../api.js';
 import { h } from '../dom.js';
 import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
-import { act, findProblem, isRunning, nameNetwork, readPublication, redraw, redrawPaced, state, waitUntilReady } from '../state.js';
+import { act, findProblem, isRunning, nameNetwork, read, readPublication, redraw, redrawPaced, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
 import { STEP, button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
 
@@ -21,10 +21,16 @@ const list = { shown: STEP };
 let count = 0;
 /** The node's warnings about what is shared now, until the user closes them. */
 let notes = [];
-let turn = Promise.resolve();
+/** The last work in each lane. */
+let lanes = Array(AT_ONCE).fill(Promise.resolve());
 
-/** Does one thing after the other. */
-const queue = work => (turn = turn.then(work, work));
+/** Works on short files side by side, and on each other draft alone. */
+function queue(draft, work) {
+  const isShort = draft.size <= BATCH_BYTES;
+  const done = Promise.allSettled(isShort ? [lanes[0]] : lanes).then(work);
+  lanes = isShort ? [...lanes.slice(1), done] : lanes.map(() => done);
+  return done;
+}
 
 const listAlbums = () => state.publications.filter(it => it.collection && it.is_dropped);
 const isLoosePicture = draft => !draft.path && isPicture(draft);
@@ -53,7 +59,7 @@ export function addDrafts(sources) {
     drafts.push(draft);
     const prepare = async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)));
     // Only a path or a folder can replace a publication, and so needs the current list.
-    queue(() => act(draft.place, prepare, draft.path || draft.isFolder ? ['publications'] : []));
+    queue(draft, () => act(draft.place, prepare, draft.path || draft.isFolder ? ['publications'] : []));
   }
   location.hash = '#share';
   redraw();
@@ -125,7 +131,7 @@ function readChoices(draft) {
   return choices.unlisted ? { ...choices, follow: false, copies: false } : choices;
 }
 
-function publish(draft) {
+function publish(draft, isOneOfMany = false) {
   const { clean, keepTime, add, follow, unlisted, copies, later } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
   // Only a switch that the user has seen and changed ends an earlier choice for privacy.
@@ -139,17 +145,22 @@ function publish(draft) {
     if (!path && !add && findEarlier(draft)) await confirmLoss({ replace: { draft: draft.id, name: options.name } });
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);
-    await queue(async () => {
+    await queue(draft, async () => {
       for await (const { event, message, done, total, link } of stream(path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
         // There is one for each file. The next poll draws it.
         if (event === 'hashing') Object.assign(draft, { done, total });
         if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
         // It is shared even if this fails. The next list then has it.
-        if (event === 'published' && !changes.length) await readPublication(link).catch(() => {});
+        if (event === 'published' && !changes.length && !isOneOfMany) await readPublication(link).catch(() => {});
       }
     });
     drafts = drafts.filter(it => it !== draft);
   }, changes).finally(() => ((draft.isSharing = false), redrawPaced()));
+}
+
+async function publishAll(ready) {
+  await Promise.all(ready.map(draft => publish(draft, true)));
+  await read(['publications']);
 }
 
 function discard(draft) {
@@ -259,7 +270,7 @@ export function draftsSection() {
     drafts.length > 0 && h('section.drafts', {},
       h('div.title', {},
         h('div', {}, h('h2', {}, words.title), h('p.note', {}, words.lead(nameNetwork()))),
-        ready.length > 1 && button(words.shareAll(ready.length), () => ready.forEach(publish), { key: 'all', look: 'main' })),
+        ready.length > 1 && button(words.shareAll(ready.length), () => publishAll(ready), { key: 'all', look: 'main' })),
       h('ul.list', {}, drafts.slice(0, list.shown).map(draftRow)),
       moreOnScroll(list, drafts.length)),
   ];

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::{Stream, StreamExt};
-use neblo_durable::{Durability, persist, sync_folder_of};
+use neblo_durable::{Durability, persist, sync, sync_all_below, sync_folder_of};
 use neblo_platform::{
     disks::has_windows_names,
     paths::allow_long,
@@ -174,6 +174,16 @@ impl Copies {
             modified.map_or(Ok(()), |modified| file.set_modified(modified))
         };
         save().map_err(|error| failed(path, &error))
+    }
+
+    /// Makes a new copy outlast a power cut. Blocks on the disk.
+    pub(in crate::node) fn sync(&self, path: &Path) -> io::Result<()> {
+        if !path.is_file() {
+            return sync_all_below(path.parent().unwrap_or(path));
+        }
+        // Syncing all at once would also wait for the data of other programs.
+        sync(&fs::File::options().write(true).open(allow_long(path)?)?)?;
+        path.ancestors().take_while(|entry| self.contains(entry)).try_for_each(sync_folder_of)
     }
 
     /// Returns the path of a folder's previews.

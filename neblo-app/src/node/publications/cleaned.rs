@@ -6,7 +6,6 @@ use std::io::{self, BufReader};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use neblo_durable::sync_all_below;
 use neblo_platform::paths::allow_long;
 
 use super::{findings::Findings, scan::Scan};
@@ -80,7 +79,7 @@ impl CleanedCopy {
             copy_file(cleaned, file.path, &to).map_err(explain)?;
             advance(file.stamp.map_or(0, |stamp| stamp.len))?;
         }
-        sync_all_below(path.parent().unwrap_or(&path)).map_err(explain)?;
+        contents.copies.sync(&path).map_err(explain)?;
         let warnings = received.folder.iter().flat_map(|folder| folder.left_out.sentences(&received.path)).collect();
         Ok(Self { path, findings, warnings })
     }

@@ -7,7 +7,6 @@ use std::time::{Duration, SystemTime};
 
 use axum::body::Bytes;
 use futures::Stream;
-use neblo_durable::sync_all_below;
 use tokio::sync::mpsc;
 
 use super::{
@@ -130,9 +129,9 @@ impl Publications {
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
         let path = self.contents.copies.find_draft(draft)?;
-        let folder = path.parent().unwrap_or(&path).to_owned();
+        let (contents, copy) = (self.contents.clone(), path.clone());
         let explain = |error| NodeProblem::failed(format!("cannot keep a copy of the files: {error}"));
-        run_blocking(move || sync_all_below(&folder).map_err(explain)).await?;
+        run_blocking(move || contents.copies.sync(&copy).map_err(explain)).await?;
         self.publish_copy(path, options, events).await?;
         self.discard_draft(draft).await;
         Ok(())
