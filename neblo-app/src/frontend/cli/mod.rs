@@ -385,8 +385,12 @@ fn run(mut cli: Cli, out: Output) -> anyhow::Result<()> {
     network.as_deref().map_or(Ok(()), check_network)?;
     let env = Env { data_dirs, network, out };
     env.check_other_circles(cli.command.find_stake())?;
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the runtime")?;
+    let mut runtime = match cli.command {
+        // These only wait for the node, perhaps thousands of times. Further threads would mostly wake each other.
+        Command::Publish(_) | Command::Unpublish(_) => tokio::runtime::Builder::new_current_thread(),
+        _ => tokio::runtime::Builder::new_multi_thread(),
+    };
+    let runtime = runtime.enable_all().build().context("cannot start the runtime")?;
     let done = runtime.block_on(cli.command.run(&env));
     // A blocking task may still be reading a file. Do not wait for it.
     runtime.shutdown_background();

@@ -44,6 +44,8 @@ use crate::{
 
 /// Default name for standard input.
 const UNNAMED: &str = "stdin";
+/// Reporting the progress of a shorter source would take longer than reading it.
+const MAX_UNREPORTED: u64 = 64 << 10;
 
 /// A request that has passed all checks.
 #[derive(Debug)]
@@ -516,10 +518,10 @@ impl Publications {
 
 /// Stops the work if the command is gone, because nobody would get the link.
 fn report_progress(events: &mpsc::Sender<PublishEvent>, done: u64, total: u64) -> ControlFlow<()> {
-    match events.try_send(PublishEvent::Hashing { done, total }) {
-        Err(mpsc::error::TrySendError::Closed(_)) => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
+    if total > MAX_UNREPORTED {
+        let _reader_lags = events.try_send(PublishEvent::Hashing { done, total });
     }
+    if events.is_closed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
 }
 
 /// Fails if the node has `read` another file than the one that it has checked.
