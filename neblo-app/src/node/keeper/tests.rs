@@ -60,8 +60,8 @@ fn a_refusal_outlasts_the_database() {
 #[test]
 fn the_admissions_of_one_round_each_push_out_one_ended_copy() {
     let mut lab = Lab::start();
-    lab.keep(750_000, None).unwrap();
-    let publish = |lab: &mut Lab, seed| lab.publish(&[&File::random(seed, 100_000)]);
+    lab.keep(1_400_000, None).unwrap();
+    let publish = |lab: &mut Lab, seed| lab.publish(&[&File::random(seed, 200_000)]);
     let old = [1, 2, 3, 4, 5, 6].map(|seed| publish(&mut lab, seed));
     lab.run_days(1);
     lab.set_offered(false);
