@@ -63,12 +63,11 @@ fn save(node: &Node, publication: &Publication) -> (i64, Option<Publication>) {
     let executor = &node.service.publications.executor;
     let source = SourceFiles { path: &publication.path, names: vec![""] };
     let details = Details { sighting: Sighting::take(&source, node.data.store().mark()), ..Details::default() };
-    let earlier =
-        node.data.store().publications_named(&publication.metadata.root, &publication.metadata.name).unwrap().pop();
-    let scope = Scope::of(&publication.metadata);
-    let row = executor
-        .take_turn(scope, |turn| save_publication(turn, publication.clone(), earlier.as_ref(), &[], &details))
-        .unwrap();
+    let Metadata { root, name, .. } = &publication.metadata;
+    let (row, earlier) = executor.take_turn(Scope::of(&publication.metadata), |turn| {
+        let earlier = node.data.store().publications_named(root, name).unwrap().pop();
+        (save_publication(turn, publication.clone(), earlier.as_ref(), &[], &details).unwrap(), earlier)
+    });
     drop(executor.take_turn(Scope::All, |turn| turn.read(row)));
     (row, earlier)
 }
