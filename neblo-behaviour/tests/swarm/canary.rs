@@ -34,9 +34,14 @@ impl Tape {
         buffer
     }
 
-    fn holds(&self, word: &[u8]) -> bool {
+    fn count(&self, word: &[u8]) -> usize {
         let substreams = self.0.lock().unwrap();
-        substreams.iter().any(|read| read.lock().unwrap().windows(word.len()).any(|window| window == word))
+        let count_in = |read: &Read| read.lock().unwrap().windows(word.len()).filter(|window| *window == word).count();
+        substreams.iter().map(count_in).sum()
+    }
+
+    fn holds(&self, word: &[u8]) -> bool {
+        self.count(word) > 0
     }
 
     fn len(&self) -> usize {
@@ -204,10 +209,10 @@ fn no_relay_reads_name_query_or_content() {
             assert!(tape.holds(b"/multistream/1.0.0") && tape.holds(urgent.as_bytes()), "{at}: {} bytes", tape.len());
         }
         assert!(led.iter().any(|at| tapes[*at].holds(QUERY)), "the leaders' multicast was not taped");
-        // Only the two ends may read the content. Leaders may also read names and queries.
+        // Only the two ends may read the content. Leaders may also read names and queries. Each member gets a name once, in its catalogue.
         for (at, tape) in tapes.iter().enumerate() {
             assert!(!tape.holds(CONTENT), "{at} read content");
-            assert!(led.contains(&at) || !tape.holds(NAME), "{at} is no leader and read the name");
+            assert!(led.contains(&at) || tape.count(NAME) == 1, "{at} read the name {} times", tape.count(NAME));
             assert!(led.contains(&at) || !tape.holds(QUERY), "{at} is no leader and read the query");
         }
         let ends = [publisher, requester];

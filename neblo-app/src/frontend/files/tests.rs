@@ -208,7 +208,7 @@ fn a_node_alone_says_what_is_missing() {
         let node = join(&net.add_machine(), options(dir.path(), 0).with_deadline(Duration::from_secs(5))).await;
         let problem = node.publish(dir.path()).await.unwrap_err();
         assert_eq!(problem.code, Code::Unreachable);
-        assert!(problem.message.starts_with("cannot publish: only"), "{problem}");
+        assert!(problem.message.starts_with("cannot publish: those who are online count as 1 of"), "{problem}");
         assert!(problem.hint.unwrap().contains("with_weak_anonymity"));
     });
 }

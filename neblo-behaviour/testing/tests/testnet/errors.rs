@@ -79,6 +79,7 @@ fn find_setter(line: &str) -> Option<&str> {
     match line.strip_prefix("pub fn ") {
         Some(method) if method.ends_with("-> Self") => Some(method.split_once("(self")?.0),
         Some(_) => None,
+        None if line.starts_with("pub async fn ") => None,
         None => Some(line.strip_prefix("pub ")?.split_once(": ")?.0),
     }
 }

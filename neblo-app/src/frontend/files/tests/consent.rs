@@ -143,7 +143,7 @@ fn the_consent_of_a_waiting_download_reaches_no_later_member() {
             };
             let mut ignore_progress = |_, _| {};
             let (fetched, _eve) = tokio::join!(ann.get_once(request, &mut ignore_progress), serving_again);
-            let is_too_weak = fetched.as_ref().is_err_and(|problem| problem.message.contains("only 3"));
+            let is_too_weak = fetched.as_ref().is_err_and(|problem| problem.message.contains("you count as 3"));
             assert!(if has_newcomer { is_too_weak } else { fetched.is_ok() }, "{fetched:?}");
         });
     }

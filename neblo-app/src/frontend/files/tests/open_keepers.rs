@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 use libp2p::identity::ed25519::Keypair;
-use neblo_behaviour::internal::{Announcement, CatalogueState, HandleExt, Hit, Offer};
+use neblo_behaviour::internal::{Announcement, CatalogueState, HandleExt, Offer};
 
 use super::searches::overfill_catalogue;
 use super::stand_in::Circle;
@@ -33,6 +33,13 @@ impl<'a> Keeper<'a> {
     async fn list(circle: &'a Circle<'a>, member: &Files, number: u8) -> Self {
         let identity = member.node().data().identity().unwrap().try_into_ed25519().unwrap();
         let row = circle.offer(|key| KeeperMark::encode(&identity, key)).await;
+        Self { circle, identity, row, number }
+    }
+
+    /// Creates one that signs copies, but has no keeper's row.
+    async fn hide(circle: &'a Circle<'a>, member: &Files, number: u8) -> Self {
+        let identity = member.node().data().identity().unwrap().try_into_ed25519().unwrap();
+        let row = circle.offer(|_| b"no keeper".to_vec()).await;
         Self { circle, identity, row, number }
     }
 
@@ -112,16 +119,22 @@ impl<'a> Keeper<'a> {
     }
 }
 
-/// Lists two keepers. The first is the user's first relay.
-async fn list_keepers<'a>(circle: &'a Circle<'a>) -> [Keeper<'a>; 2] {
+/// Returns the user's first relay, and another member.
+async fn choose_members<'a>(circle: &'a Circle<'a>) -> [&'a Files; 2] {
     circle.net.advance(Duration::from_secs(60)).await;
     let relays = circle.user.handle().details().await.unwrap().first_relay_nodes;
     let candidates = [&circle.others[1], &circle.others[2], &circle.stand_in].into_iter();
     let (first, others): (Vec<&Files>, Vec<_>) = candidates
         .partition(|member| relays == [member.node().data().identity().unwrap().public().to_peer_id().to_bytes()]);
+    [first[0], others[0]]
+}
+
+/// Lists two keepers. The first is the user's first relay.
+async fn list_keepers<'a>(circle: &'a Circle<'a>) -> [Keeper<'a>; 2] {
+    let [first_relay, other] = choose_members(circle).await;
     // Two keepers among three possible relays are too many to avoid.
-    let other = Keeper::list(circle, others[0], 1).await;
-    [Keeper::list(circle, first[0], 2).await, other]
+    let other = Keeper::list(circle, other, 1).await;
+    [Keeper::list(circle, first_relay, 2).await, other]
 }
 
 #[test]
@@ -141,17 +154,9 @@ fn neither_a_reader_nor_a_publisher_comes_to_a_keeper_that_is_its_first_relay() 
 fn a_reader_takes_no_copy_from_a_first_relay_that_is_not_listed_as_a_keeper() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
-        let [first_relay, other] = list_keepers(&circle).await;
-        let mut keepers = [(first_relay, false), (other, true)];
-        for (keeper, _) in &mut keepers {
-            keeper.row = circle.offer(|_| b"no keeper".to_vec()).await;
-        }
-        let catalogue = circle.user.handle().follow_rows();
-        let is_keeper = |hit: &Hit| KeeperMark::read(&hit.payload, &hit.key).is_some();
-        net.wait_until(async || !catalogue.list().iter().any(is_keeper)).await;
-        for (keeper, may_come) in &keepers {
-            assert_eq!(keeper.is_asked_for_whole_copy().await, *may_come);
-        }
+        let [first_relay, other] = choose_members(&circle).await;
+        assert!(!Keeper::hide(&circle, first_relay, 2).await.is_asked_for_whole_copy().await);
+        assert!(Keeper::hide(&circle, other, 1).await.is_asked_for_whole_copy().await);
     });
 }
 
