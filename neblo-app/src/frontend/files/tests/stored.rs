@@ -18,7 +18,8 @@ use tower::ServiceExt;
 use super::*;
 use crate::frontend::api::build_router;
 
-const RELEASES: [[u8; 3]; 8] = [[0, 1, 0], [0, 2, 0], [0, 2, 1], [0, 2, 2], [0, 2, 3], [0, 2, 4], [0, 2, 5], [0, 2, 6]];
+const RELEASES: [[u8; 3]; 9] =
+    [[0, 1, 0], [0, 2, 0], [0, 2, 1], [0, 2, 2], [0, 2, 3], [0, 2, 4], [0, 2, 5], [0, 2, 6], [0, 3, 0]];
 /// What Ann's node serves, and the first release that could store it. The last one is a copy that she keeps for Ben.
 const SERVED: [(&str, [u8; 3]); 5] = [
     ("notes.txt", [0, 1, 0]),
