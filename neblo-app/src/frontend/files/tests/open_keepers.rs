@@ -155,8 +155,10 @@ fn a_reader_takes_no_copy_from_a_first_relay_that_is_not_listed_as_a_keeper() {
     neblo_testing::run(async |net| {
         let circle = Circle::start(&net).await;
         let [first_relay, other] = choose_members(&circle).await;
+        // The first relay withdraws a copy in its name openly. Without a second keeper, the user would then take another relay.
+        let other = Keeper::list(&circle, other, 1).await;
         assert!(!Keeper::hide(&circle, first_relay, 2).await.is_asked_for_whole_copy().await);
-        assert!(Keeper::hide(&circle, other, 1).await.is_asked_for_whole_copy().await);
+        assert!(other.is_asked_for_whole_copy().await);
     });
 }
 
