@@ -189,7 +189,7 @@ async fn check_probe(names: &str, outcome: Outcome, probe: &Probe<'_>) {
             Err(_) => return,
         },
     };
-    let has_reason = failure.contains("fewer than 4") || failure.contains("at least 4");
+    let has_reason = failure.contains("fewer than 4") || failure.contains("of the 4 people needed");
     assert!(has_reason || outcome == Pauses, "{names}: {failure}");
 }
 
