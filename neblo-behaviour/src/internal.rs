@@ -22,6 +22,7 @@ use self::budget::{Account, Owner};
 use self::layers::{PauseRule, StreamState};
 use crate::budget::MemoryBudget;
 use crate::net::{Address, Connection, ListenOptions, Listener, Stream};
+use crate::swarm::catalogue::RowFilter;
 use crate::swarm::{Behaviour, Handle, SwarmConfig};
 
 pub use neblo_protocol::interface::{Announcement, CatalogueState, Hit, MAX_PUBLICATION, PublicationId, ShelfRow};
@@ -36,6 +37,7 @@ pub use crate::swarm::handle::{
 pub use crate::swarm::keys::SwarmKeys;
 pub use crate::swarm::offers::OfferState;
 pub use crate::swarm::stream::{AnonymousStream, MAX_EARLY_DATA};
+pub use crate::swarm::trigrams::Trigrams;
 
 /// Reads transport addresses.
 pub mod address {
@@ -271,7 +273,7 @@ impl HandleExt for Handle {
         window: Duration,
         matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
     ) -> Lookup {
-        self.search_rows(query, limit, window, matches)
+        self.search_rows(query, limit, window, RowFilter::new(matches))
     }
 
     fn lookup(&self, query: Vec<u8>, limit: u16, window: Duration, allow_weak: bool) -> Lookup {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt;
-use neblo_protocol::interface::{Failure, ShelfRow};
+use neblo_protocol::interface::Failure;
 
 use super::{Hit, Hits, ListenOptions, Listener};
+use crate::swarm::catalogue::RowFilter;
 use crate::swarm::handle::Namespace;
 use crate::swarm::{Handle, LookupEvent};
 
@@ -85,9 +86,7 @@ impl Handle {
         } else {
             self.ready().await?;
         }
-        let filter = query.clone();
-        let matches = move |row: &ShelfRow| filter.matches(&row.payload);
-        let mut lookup = self.search_rows(query.namespace.to_query(), LIMIT, WINDOW, matches);
+        let mut lookup = self.search_rows(query.namespace.to_query(), LIMIT, WINDOW, query.to_filter());
         let mut found = BTreeSet::new();
         while let Some(event) = lookup.next().await {
             match event {
@@ -135,6 +134,11 @@ struct Query {
 impl Query {
     fn new(name: &str, words: &str) -> Result<Self, Failure> {
         Ok(Self { namespace: Namespace::new(name)?, words: words.split_whitespace().map(str::to_lowercase).collect() })
+    }
+
+    fn to_filter(&self) -> RowFilter {
+        let query = self.clone();
+        RowFilter::new(move |row| query.matches(&row.payload)).with_words(&self.words)
     }
 
     fn matches(&self, payload: &[u8]) -> bool {

@@ -8,6 +8,9 @@ use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
 use tokio::sync::Notify;
 
+use super::handle::find_description;
+use super::trigrams::Trigrams;
+
 /// A change of the `Catalogue`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -29,6 +32,31 @@ pub enum CatalogueEvent {
 
 /// Names a row by its subgroup and number.
 type RowId = (OverlayAddr, u64);
+
+/// Selects rows of the catalogue.
+#[derive(Clone)]
+pub(crate) struct RowFilter {
+    matches: Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>,
+    /// The description of each matching row has these, in lower case.
+    required: Option<Trigrams>,
+}
+
+impl RowFilter {
+    /// `matches` gets each row, so it should be quick.
+    pub(crate) fn new(matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Self {
+        Self { matches: Arc::new(matches), required: None }
+    }
+
+    /// Skips most rows whose description lacks one of these words. They must be in lower case.
+    pub(crate) fn with_words(mut self, words: &[String]) -> Self {
+        self.required = words.iter().map(|word| Trigrams::of(word.as_bytes())).reduce(Trigrams::union);
+        self
+    }
+
+    fn select<'a>(&self, rows: impl Iterator<Item = (&'a RowId, &'a ShelfRow)>) -> Vec<Hit> {
+        rows.filter(|(_, row)| (self.matches)(row)).map(|((subgroup, _), row)| row.to_hit(*subgroup)).collect()
+    }
+}
 
 /// One reader of changes.
 #[derive(Debug, Default)]
@@ -52,6 +80,8 @@ pub(crate) struct CatalogueCopy {
     /// Whether the leader has named these rows over the present link. Otherwise, later ones may be missing.
     is_caught_up: bool,
     pub(crate) rows: BTreeMap<RowId, ShelfRow>,
+    /// The trigrams of each row that has a description, in lower case.
+    descriptions: BTreeMap<RowId, Trigrams>,
     /// Counts changes of the rows.
     pub(crate) version: u64,
     listeners: BTreeMap<u64, Listener>,
@@ -66,6 +96,10 @@ impl CatalogueCopy {
         let removed = removed.into_iter().map(|number| (number, None));
         for (number, row) in removed.chain(added.into_iter().map(|row| (row.number, Some(row)))) {
             let (row_id, stays) = ((subgroup, number), row.is_some());
+            match row.as_ref().and_then(|row| find_description(&row.payload)) {
+                Some(text) => self.descriptions.insert(row_id, Trigrams::of(text.to_lowercase().as_bytes())),
+                None => self.descriptions.remove(&row_id),
+            };
             let before = match row {
                 Some(row) => self.rows.insert(row_id, row),
                 None => self.rows.remove(&row_id),
@@ -77,6 +111,12 @@ impl CatalogueCopy {
             }
         }
         self.wake();
+    }
+
+    pub(crate) fn find(&self, filter: &RowFilter) -> Vec<Hit> {
+        let Some(required) = filter.required else { return filter.select(self.rows.iter()) };
+        let fitting = self.descriptions.iter().filter(|(_, trigrams)| trigrams.contains(required));
+        filter.select(fitting.filter_map(|(row_id, _)| self.rows.get_key_value(row_id)))
     }
 
     /// Returns the state for a search. A whole catalogue that has not caught up cannot say that a row does not exist.
@@ -161,12 +201,39 @@ impl CatalogueCopy {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::swarm::handle::Namespace;
     use neblo_protocol::Blob;
 
     const SUBGROUP: OverlayAddr = OverlayAddr(1);
 
     fn row(number: u64, expiry_day: u32) -> ShelfRow {
         ShelfRow { number, key: [0; 32], expiry_day, payload: Blob::default(), is_owned: false }
+    }
+
+    fn offer(number: u64, description: &str) -> ShelfRow {
+        let payload = Namespace::new("files").unwrap().write_payload(description).unwrap();
+        ShelfRow { payload: Blob::new(payload).unwrap(), ..row(number, 0) }
+    }
+
+    /// Returns the rows that a search for this word has to read.
+    fn list_read(copy: &CatalogueCopy, word: &str) -> Vec<u64> {
+        let filter = RowFilter::new(|_| true).with_words(&[word.to_owned()]);
+        copy.find(&filter).iter().map(|hit| hit.registration).collect()
+    }
+
+    #[test]
+    fn a_search_for_a_word_reads_few_other_descriptions() {
+        let mut copy = CatalogueCopy::default();
+        let photos = (1..=2_000).map(|number| offer(number, &format!("Photo {number}.jpg")));
+        copy.change(SUBGROUP, photos.collect(), Vec::new());
+        copy.change(SUBGROUP, vec![offer(7, "Am ÖLBERG.jpg")], Vec::new());
+        let read = list_read(&copy, "ölberg");
+        assert!(read.contains(&7) && read.len() < 20, "{read:?}");
+        assert_eq!(list_read(&copy, "o").len(), 2_000, "so short a word has no trigram");
+
+        copy.change(SUBGROUP, vec![row(7, 0)], (8..=2_000).collect());
+        assert_eq!(list_read(&copy, "o"), [1, 2, 3, 4, 5, 6]);
+        assert_eq!(copy.descriptions.len(), 6);
     }
 
     #[test]

@@ -17,7 +17,7 @@
 //! | `queue`, `queues` | let many calls wait their turn |
 //! | `callbacks` | passes messages and requests to a program's streams and closures |
 //! | `offers` | keeps publications announced |
-//! | `catalogue` | holds all publications of the network for the program |
+//! | `catalogue`, `trigrams` | hold all publications of the network for the program, and let a search skip most of them |
 //! | `behaviour` | runs the node, and carries out its decisions |
 //! | `connection` | reads and writes frames on one connection, and starts its streams |
 //! | `stream` | encrypts, relays and decrypts the bytes of streams |
@@ -60,6 +60,7 @@ pub(crate) mod stream;
 mod tasks;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trigrams;
 
 pub use behaviour::{BanCost, Behaviour, Mode, SwarmConfig};
 pub use callbacks::{

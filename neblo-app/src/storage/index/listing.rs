@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use neblo_behaviour::OverlayAddr;
-use neblo_behaviour::internal::Hit;
+use neblo_behaviour::internal::{Hit, Trigrams};
 use serde::{Deserialize, Serialize};
 
 use super::{
     entry::{Entry, write_words},
     matcher::{Matcher, Strictness},
-    trigrams::Trigrams,
 };
 use crate::{
     formats::{

@@ -1,9 +1,9 @@
 //! Decides whether a query finds an entry.
 
 use memchr::memmem::Finder;
+use neblo_behaviour::internal::Trigrams;
 
 use super::entry::{Entry, join_symbols, join_words};
-use super::trigrams::Trigrams;
 use crate::formats::{
     query::{Comparison, MIN_PREFIX, Query},
     spelling::{fold, fold_spellings},

@@ -5,7 +5,7 @@
 //! | a user, in the catalogue | `listing` |
 //! | another node, at this leader | [`Index`] |
 //!
-//! Both check an `entry` with one `matcher`, and `trigrams` lets the listing skip most entries. `leases` has the rows that concern
+//! Both check an `entry` with one `matcher`, and trigrams let the listing skip most entries. `leases` has the rows that concern
 //! keepers, `revocations` what publishers have taken back, and `signed` the versions behind `neblo-follow:` links.
 
 mod entry;
@@ -14,7 +14,6 @@ mod listing;
 mod matcher;
 mod revocations;
 mod signed;
-mod trigrams;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

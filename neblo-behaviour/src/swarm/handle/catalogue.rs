@@ -7,19 +7,16 @@ use std::time::Duration;
 
 use futures::Stream;
 use neblo_protocol::catalogue_rpc::SavedCatalogue;
-use neblo_protocol::interface::{CatalogueState, Failure, Hit, ShelfRow};
+use neblo_protocol::interface::{CatalogueState, Failure, Hit};
 
 use super::Handle;
-use crate::swarm::catalogue::CatalogueEvent;
+use crate::swarm::catalogue::{CatalogueEvent, RowFilter};
 use crate::swarm::shared::Shared;
 
 /// Time for which a search without hits waits for them. A friend may have sent the link a moment after publishing.
 const NEWS_ARRIVE_WITHIN: Duration = Duration::from_millis(300);
 /// Shortest time between two passes of a search over all rows. A loading catalogue changes with each frame.
 const SEARCH_PAUSE: Duration = Duration::from_millis(50);
-
-/// Selects rows of the catalogue.
-pub(super) type RowFilter = Arc<dyn Fn(&ShelfRow) -> bool + Send + Sync>;
 
 impl Handle {
     /// Returns a live list of all publications in the network. It begins with those that the node has already.
@@ -78,7 +75,7 @@ impl Handle {
     /// Returns whether a leader may list a row with this key now. It asks nobody.
     pub(crate) async fn may_be_listed(&self, key: [u8; 32]) -> Result<bool, Failure> {
         self.wait_for_present_catalogue().await?;
-        let filter: RowFilter = Arc::new(move |row: &ShelfRow| row.key == key);
+        let filter = RowFilter::new(move |row| row.key == key);
         let (hits, state) = self.search_catalogue(&filter, Duration::ZERO).await;
         Ok(!hits.is_empty() || state != CatalogueState::Whole)
     }
@@ -113,8 +110,7 @@ impl Handle {
             let (hits, state) = {
                 let copy = self.shared.catalogue.lock();
                 let is_new = searched.replace(copy.version) != Some(copy.version);
-                let rows = copy.rows.iter().take_while(|_| is_new).filter(|(_, row)| filter(row));
-                let hits: Vec<_> = rows.map(|((subgroup, _), row)| row.to_hit(*subgroup)).collect();
+                let hits = if is_new { copy.find(filter) } else { Vec::new() };
                 (hits, copy.find_search_state())
             };
             let patience = match state {

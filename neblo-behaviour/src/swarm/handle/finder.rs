@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, MaybeDone, maybe_done, pending, select};
@@ -10,9 +9,9 @@ use futures::{FutureExt, StreamExt};
 use neblo_protocol::address::OverlayAddr;
 use neblo_protocol::interface::{Failure, Hit, PublicationId, ShelfRow, in_turn, key_query};
 
-use super::catalogue::RowFilter;
 use super::lookup::{Goal, HomeSearch, Otherwise};
 use super::{Handle, Lookup, Race};
+use crate::swarm::catalogue::RowFilter;
 use crate::swarm::stream::AnonymousStream;
 use crate::swarm::{crowd::Trust, event::LookupEvent};
 
@@ -85,10 +84,10 @@ impl Finder {
     /// The finder's own query then only finds a row whose leader has no proof of its key.
     pub(super) fn with_key(mut self, key: [u8; 32]) -> Self {
         for query in &mut self.search.queries {
-            query.rows = Arc::new(move |row| row.key == key);
+            query.rows = RowFilter::new(move |row| row.key == key);
             query.otherwise = Otherwise::End;
         }
-        let rows = Arc::new(move |row: &ShelfRow| row.key == key && row.is_owned);
+        let rows = RowFilter::new(move |row| row.key == key && row.is_owned);
         self.search.queries.insert(0, Query { bytes: key_query(&key), rows, otherwise: Otherwise::Ask });
         self
     }
@@ -97,7 +96,7 @@ impl Finder {
     #[must_use]
     pub fn with_catalogue(mut self, matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static) -> Self {
         if let Some(query) = self.search.queries.last_mut() {
-            query.rows = Arc::new(matches);
+            query.rows = RowFilter::new(matches);
         }
         self
     }
@@ -231,7 +230,7 @@ struct Query {
 impl Query {
     fn new(bytes: Vec<u8>) -> Self {
         let wanted = bytes.clone();
-        Self { bytes, rows: Arc::new(move |row| answers(row, &wanted)), otherwise: Otherwise::Fail }
+        Self { bytes, rows: RowFilter::new(move |row| answers(row, &wanted)), otherwise: Otherwise::Fail }
     }
 }
 

@@ -1,19 +1,18 @@
 //! Sends a query to all leaders, and returns their hits.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt};
-use neblo_protocol::interface::{CatalogueState, Command, Failure, ShelfRow};
+use neblo_protocol::interface::{CatalogueState, Command, Failure};
 use neblo_protocol::leader_rpc::LONGEST_WINDOW;
 
 use super::Handle;
-use super::catalogue::RowFilter;
 use super::commands::{CancelGuard, Pending, Request};
+use crate::swarm::catalogue::RowFilter;
 use crate::swarm::clock::Sleep;
 use crate::swarm::counters::count;
 use crate::swarm::event::LookupEvent;
@@ -69,20 +68,13 @@ impl Handle {
         self
     }
 
-    /// Finds publications in the catalogue, and returns them like [`lookup`](Self::lookup). `matches` gets each
-    /// row, so it should be quick.
+    /// Finds publications in the catalogue, and returns them like [`lookup`](Self::lookup).
     ///
     /// The first search starts the catalogue, and waits for it until the handle's deadline. If the catalogue is
     /// [partial](CatalogueState::Partial), its hits are followed by [`PartialCatalogue`](Failure::PartialCatalogue). Leaders get the query
     /// only [if you allow that](Self::with_asking_leaders). They may send hits that do not match.
-    pub(crate) fn search_rows(
-        &self,
-        query: Vec<u8>,
-        limit: u16,
-        window: Duration,
-        matches: impl Fn(&ShelfRow) -> bool + Send + Sync + 'static,
-    ) -> Lookup {
-        let home = HomeSearch { filter: Arc::new(matches), goal: Goal::AllHits, otherwise: Otherwise::Fail };
+    pub(crate) fn search_rows(&self, query: Vec<u8>, limit: u16, window: Duration, filter: RowFilter) -> Lookup {
+        let home = HomeSearch { filter, goal: Goal::AllHits, otherwise: Otherwise::Fail };
         self.start_lookup(query, limit, window, self.allows_weak(), Some(home))
     }
 

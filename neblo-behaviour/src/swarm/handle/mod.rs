@@ -94,7 +94,7 @@ pub(crate) use self::exits::ExitEvent;
 pub(crate) use self::incoming::IncomingQueues;
 pub(crate) use self::membership::{FAREWELL_TIMEOUT, group_by_peer};
 pub(crate) use self::offer::NO_EXPIRY;
-pub(crate) use self::payload::{Namespace, check_name};
+pub(crate) use self::payload::{Namespace, check_name, find_description};
 pub(crate) use self::watcher::{Facts, Sleeps};
 
 use super::callbacks::Unanswered;

@@ -66,6 +66,12 @@ pub(super) fn find_query(payload: &[u8]) -> &[u8] {
     name_len.and_then(|name_len| payload.get(..=MARK.len() + name_len)).unwrap_or(payload)
 }
 
+/// Returns the description of any program's publication.
+pub(crate) fn find_description(payload: &[u8]) -> Option<&str> {
+    let description = payload.get(find_query(payload).len()..)?;
+    if description.is_empty() { None } else { str::from_utf8(description).ok() }
+}
+
 #[cfg(test)]
 mod tests {
     use neblo_fuzz::{Run, fuzz_tests};
