@@ -5,11 +5,11 @@ use std::task::{Poll, ready};
 
 use axum::{
     Json,
-    body::{Body, Bytes},
+    body::Body,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -20,12 +20,35 @@ use crate::tasks;
 
 /// Events that wait for a slow reader.
 const MAX_EVENTS: usize = 64;
+/// Events that are ready share a chunk until it has so many bytes. Each chunk wakes the reader, and costs it as much as several events.
+const FULL_CHUNK: usize = 8 * 1024;
 
 /// One JSON value, or a failure.
 pub(super) type Answer<T> = Result<Json<T>, ErrorResponse>;
 
 /// A stream of events, one JSON object a line.
 pub(super) struct Events<E>(Body, PhantomData<fn() -> E>);
+
+impl<E: Serialize + Send + 'static> Events<E> {
+    fn new(events: impl Stream<Item = Result<E, ApiProblem>> + Send + Unpin + 'static) -> Self {
+        let mut events = events.fuse();
+        let chunks = stream::poll_fn(move |context| {
+            let mut chunk = Vec::new();
+            while chunk.len() < FULL_CHUNK {
+                match events.poll_next_unpin(context) {
+                    Poll::Ready(Some(Ok(event))) => serde_json::to_writer(&mut chunk, &event)?,
+                    Poll::Ready(Some(Err(problem))) => serde_json::to_writer(&mut chunk, &ErrorEvent::Error(problem))?,
+                    _ if !chunk.is_empty() => break,
+                    Poll::Ready(None) => return Poll::Ready(None),
+                    Poll::Pending => return Poll::Pending,
+                }
+                chunk.push(b'\n');
+            }
+            Poll::Ready(Some(serde_json::Result::Ok(chunk)))
+        });
+        Self(Body::from_stream(chunks), PhantomData)
+    }
+}
 
 impl<E> IntoResponse for Events<E> {
     fn into_response(self) -> Response {
@@ -94,7 +117,7 @@ where
 {
     let (sender, mut receiver) = mpsc::channel(MAX_EVENTS);
     let (mut work, mut failure) = (Some(tasks::spawn(work(sender))), None);
-    let lines = stream::poll_fn(move |context| {
+    let events = stream::poll_fn(move |context| {
         if let Some(Poll::Ready(ended)) = work.as_mut().map(|work| work.poll_unpin(context)) {
             (work, failure) = (None, ended.ok().and_then(Result::err));
             if failure.is_some() {
@@ -105,26 +128,32 @@ where
         match ready!(receiver.poll_recv(context)) {
             Some(mut event) => {
                 word(&mut event);
-                Poll::Ready(Some(write_line(&event)))
+                Poll::Ready(Some(Ok(event)))
             }
             None if work.is_some() => Poll::Pending,
-            None => Poll::Ready(failure.take().map(|problem| write_line(&ErrorEvent::Error(problem.into())))),
+            None => Poll::Ready(failure.take().map(|problem| Err(problem.into()))),
         }
     });
-    Events(Body::from_stream(lines), PhantomData)
+    Events::new(events)
 }
 
 /// Streams events that are made only when the reader has room for them.
-pub(super) fn forward_events<E: Serialize + 'static>(events: EventStream<E>) -> Events<E> {
-    let lines = events.map(|event| match event {
-        Ok(event) => write_line(&event),
-        Err(problem) => write_line(&ErrorEvent::Error(problem.into())),
-    });
-    Events(Body::from_stream(lines), PhantomData)
+pub(super) fn forward_events<E: Serialize + Send + 'static>(events: EventStream<E>) -> Events<E> {
+    Events::new(events.map(|event| event.map_err(ApiProblem::from)))
 }
 
-fn write_line(event: &impl Serialize) -> serde_json::Result<Bytes> {
-    let mut line = serde_json::to_vec(event)?;
-    line.push(b'\n');
-    Ok(line.into())
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn ready_events_share_a_chunk_and_none_waits_for_a_later_one() {
+        let long = "x".repeat(FULL_CHUNK);
+        let texts = ["a", "b", &long, "c"].map(|text| Ok(text.to_owned()));
+        let Events(body, _) = Events::new(stream::iter(texts).chain(stream::pending()));
+        let mut chunks = body.into_data_stream();
+        assert_eq!(chunks.next().await.unwrap().unwrap(), format!("\"a\"\n\"b\"\n\"{long}\"\n"));
+        assert_eq!(chunks.next().await.unwrap().unwrap(), "\"c\"\n");
+        assert!(chunks.next().now_or_never().is_none());
+    }
 }
