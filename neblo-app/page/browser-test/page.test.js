@@ -99,6 +99,27 @@ test('a dropped folder also has the files for which Chromium gives no handle', a
   await click(sharing, 'Cancel: Odd');
 });
 
+test('short files share their requests, and each fails or is cancelled alone', async () => {
+  const names = Array.from({ length: 30 }, (_, number) => `short ${number}.txt`);
+  names.forEach(name => founder.write(`Short/${name}`, name));
+  founder.write('Short/id_rsa', '-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAAB\n');
+  const requests = [];
+  const note = request => request.url().includes('/v1/drafts') && requests.push(new URL(request.url()).pathname.split('/').at(-1));
+  sharing.on('request', note);
+  await drop(sharing, ['id_rsa', ...names].map(name => `${founder.home}/Short/${name}`));
+  await sharing.getByRole('button', { name: 'Share all 30' }).waitFor();
+  await findRow(sharing, 'id_rsa').getByRole('alert').waitFor();
+  await click(sharing, 'Cancel: id_rsa');
+  await click(sharing, 'Cancel: short 0.txt');
+  await click(sharing, 'Share all 29');
+  await sharing.locator('.drafts').waitFor({ state: 'detached' });
+  sharing.off('request', note);
+  assert.deepEqual(requests, ['files', 'discard', 'publish']);
+  const listed = (await founder.run('list', '--json')).split('\n').filter(Boolean).map(line => JSON.parse(line).name);
+  assert.deepEqual(listed.toSorted(), names.slice(1).toSorted());
+  await founder.run('unpublish', ...listed);
+});
+
 test('a dropped folder and a chosen file are shared after a preview', async () => {
   ['coast/1.jpg', 'coast/2.jpg', 'id_rsa'].forEach(name => founder.write(`Holiday/${name}`, name));
   founder.write('Holiday/place.jpg', PLACE);

@@ -22,6 +22,7 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "dropping.js",
     "format.js",
     "icon.svg",
+    "lanes.js",
     "main.js",
     "media.js",
     "places.js",

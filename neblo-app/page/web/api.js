@@ -54,7 +54,10 @@ export async function postFiles(path, files, signal) {
 
 /** Yields the events of a long answer. Leaving the loop ends the request. */
 export async function* stream(path, request, signal) {
-  const response = await send('POST', path, JSON.stringify(request), signal);
+  yield* readEvents(await send('POST', path, JSON.stringify(request), signal));
+}
+
+export async function* readEvents(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   try {
     for (let rest = ''; ; ) {

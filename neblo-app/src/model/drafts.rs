@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::PublishRequest;
+
 /// Begins a draft.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -18,6 +20,34 @@ pub(crate) struct DraftFile {
     pub(crate) path: String,
     /// Time of its last change, in milliseconds since 1970.
     pub(crate) modified: Option<u64>,
+}
+
+/// A draft of one small file, with all its bytes.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct SmallDraft {
+    /// Its number.
+    pub(crate) draft: u32,
+    pub(crate) preview: Preview,
+}
+
+/// One of several drafts to publish.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct DraftOrder {
+    /// Its number.
+    pub(crate) draft: u32,
+    #[serde(default)]
+    pub(crate) options: PublishRequest,
+}
+
+/// A draft that a leader has acknowledged.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PublishedDraft {
+    /// The `neblo:` link.
+    pub(crate) link: String,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The files of a draft whose names a dropped folder has too.

@@ -20,7 +20,7 @@ mod types;
 
 pub use circle::*;
 pub use computers::Computers;
-pub(crate) use drafts::{DraftFile, Namesakes, NewDraft, Preview};
+pub(crate) use drafts::{DraftFile, DraftOrder, Namesakes, NewDraft, Preview, PublishedDraft, SmallDraft};
 pub use getting::*;
 pub(crate) use hints::{write_hint, write_warning};
 pub(crate) use keeping::*;

@@ -2,35 +2,25 @@
 // A draft from the chooser has a `path`, and stays where it is. A browser does not tell where a dropped file is, so the node gets a copy.
 
 import { isPicture } from '../albums.js';
-import { post, postFiles, put, stream } from '../api.js';
+import { post, postFiles, put, readEvents, stream } from '../api.js';
 import { h } from '../dom.js';
 import { gatherAlbum, makeAlbum } from '../dropping.js';
 import { findKind, formatSentence, formatSize } from '../format.js';
+import { AT_ONCE, SHORT_BYTES, isShort, queueAlone, shareRequests } from '../lanes.js';
 import { act, findProblem, isRunning, nameNetwork, read, readPublication, redraw, redrawPaced, state, waitUntilReady } from '../state.js';
 import { texts } from '../texts.js';
-import { STEP, button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
+import { button, confirmLoss, facts, fileName, iconButton, moreOnScroll, problemAt, row, toggle } from '../widgets.js';
 
-/** Most files, and most bytes, in one request. A longer file, such as a photo, has a request of its own, and is not read into memory. */
-const [BATCH_FILES, BATCH_BYTES] = [250, 1 << 20];
-/** Requests at once. The polls need the browser's other connections. */
-const AT_ONCE = 3;
+/** Most files of a folder in one request. */
+const BATCH_FILES = 250;
 
 const words = texts.drafts;
 let drafts = [];
-const list = { shown: STEP };
+/** A draft is tall, and its row is drawn again at each step. So the list begins with few of them. */
+const list = { shown: 25 };
 let count = 0;
 /** The node's warnings about what is shared now, until the user closes them. */
 let notes = [];
-/** The last work in each lane. */
-let lanes = Array(AT_ONCE).fill(Promise.resolve());
-
-/** Works on short files side by side, and on each other draft alone. */
-function queue(draft, work) {
-  const isShort = draft.size <= BATCH_BYTES;
-  const done = Promise.allSettled(isShort ? [lanes[0]] : lanes).then(work);
-  lanes = isShort ? [...lanes.slice(1), done] : lanes.map(() => done);
-  return done;
-}
 
 const listAlbums = () => state.publications.filter(it => it.collection && it.is_dropped);
 const isLoosePicture = draft => !draft.path && isPicture(draft);
@@ -59,7 +49,9 @@ export function addDrafts(sources) {
     drafts.push(draft);
     const prepare = async () => (draft.preview = await (draft.path ? post('/v1/local/preview', draft.path) : copy(draft)));
     // Only a path or a folder can replace a publication, and so needs the current list.
-    queue(draft, () => act(draft.place, prepare, draft.path || draft.isFolder ? ['publications'] : []));
+    const changes = draft.path || draft.isFolder ? ['publications'] : [];
+    if (isShort(draft)) act(draft.place, () => copyShort(draft), changes);
+    else queueAlone(() => act(draft.place, prepare, changes));
   }
   location.hash = '#share';
   redraw();
@@ -69,7 +61,7 @@ function listBatches(files) {
   const batches = [];
   let room = 0;
   for (const entry of files) {
-    if (entry.file.size > room || !batches.length) batches.push([]), (room = BATCH_BYTES);
+    if (entry.file.size > room || !batches.length) batches.push([]), (room = SHORT_BYTES);
     batches.at(-1).push(entry);
     room -= entry.file.size;
   }
@@ -89,6 +81,26 @@ async function* openBatches(draft, entries) {
   }
 }
 
+const describeFile = ({ path, file }) => new URLSearchParams({ path, modified: Math.max(0, file.lastModified) });
+
+/** Reads each file by itself, so that one which has gone fails alone. */
+async function readShort({ draft }) {
+  const [{ path, open }] = await draft.list();
+  const file = await open();
+  return [describeFile({ path, file }), await file.arrayBuffer()];
+}
+
+const sendShortFile = shareRequests(async function* (turns) {
+  const files = await Promise.all(turns.map(turn => readShort(turn).catch(turn.reject)));
+  const sent = [...files.keys().filter(index => files[index])];
+  for await (const outcome of readEvents(await postFiles('/v1/drafts/files', files.filter(Boolean)))) yield { ...outcome, index: sent[outcome.index] };
+});
+
+async function copyShort(draft) {
+  ({ draft: draft.id, preview: draft.preview } = await sendShortFile(draft));
+  if (draft.request.signal.aborted) discard(draft);
+}
+
 async function copy(draft) {
   const { signal } = draft.request;
   const entries = await draft.list();
@@ -96,12 +108,11 @@ async function copy(draft) {
   if (!entries.length) throw new Error(words.noFiles);
   Object.assign(draft, { files: entries.length, copied: 0 });
   draft.id = await post('/v1/drafts', { name: draft.name });
-  const describe = ({ path, file }) => new URLSearchParams({ path, modified: Math.max(0, file.lastModified) });
   const batches = openBatches(draft, entries);
   const send = async () => {
     for await (const batch of batches) {
-      if (batch.length > 1) await postFiles(`/v1/drafts/${draft.id}/files`, batch.map(entry => [describe(entry), entry.file]), signal);
-      else await put(`/v1/drafts/${draft.id}?${describe(batch[0])}`, batch[0].file, signal);
+      if (batch.length > 1) await postFiles(`/v1/drafts/${draft.id}/files`, batch.map(entry => [describeFile(entry), entry.file]), signal);
+      else await put(`/v1/drafts/${draft.id}?${describeFile(batch[0])}`, batch[0].file, signal);
       draft.done += measure(batch);
       draft.copied += batch.length;
       redrawPaced();
@@ -131,6 +142,19 @@ function readChoices(draft) {
   return choices.unlisted ? { ...choices, follow: false, copies: false } : choices;
 }
 
+const publishShort = shareRequests(turns => stream('/v1/drafts/publish', turns.map(({ draft, options }) => ({ draft: draft.id, options }))));
+
+async function publishLong(draft, options) {
+  const published = { warnings: [] };
+  for await (const { event, message, done, total, link } of stream(draft.path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, draft.request.signal)) {
+    // There is one for each file. The next poll draws it.
+    if (event === 'hashing') Object.assign(draft, { done, total });
+    if (event === 'warning') published.warnings.push(message);
+    if (event === 'published') published.link = link;
+  }
+  return published;
+}
+
 function publish(draft, isOneOfMany = false) {
   const { clean, keepTime, add, follow, unlisted, copies, later } = readChoices(draft);
   const { path, name, request: { signal }, preview } = draft;
@@ -145,15 +169,10 @@ function publish(draft, isOneOfMany = false) {
     if (!path && !add && findEarlier(draft)) await confirmLoss({ replace: { draft: draft.id, name: options.name } });
     Object.assign(draft, { done: 0, total: 0 });
     await waitUntilReady(signal);
-    await queue(draft, async () => {
-      for await (const { event, message, done, total, link } of stream(path ? '/v1/publish' : `/v1/drafts/${draft.id}/publish`, options, signal)) {
-        // There is one for each file. The next poll draws it.
-        if (event === 'hashing') Object.assign(draft, { done, total });
-        if (event === 'warning' && !preview.warnings.includes(message) && !message.startsWith('weak anonymity')) notes.push(message);
-        // It is shared even if this fails. The next list then has it.
-        if (event === 'published' && !changes.length && !isOneOfMany) await readPublication(link).catch(() => {});
-      }
-    });
+    const { link, warnings } = await (isShort(draft) ? publishShort(draft, options) : queueAlone(() => publishLong(draft, options)));
+    notes.push(...warnings.filter(message => !preview.warnings.includes(message) && !message.startsWith('weak anonymity')));
+    // It is shared even if this fails. The next list then has it.
+    if (!changes.length && !isOneOfMany) await readPublication(link).catch(() => {});
     drafts = drafts.filter(it => it !== draft);
   }, changes).finally(() => ((draft.isSharing = false), redrawPaced()));
 }

@@ -11,6 +11,7 @@
 mod chooser;
 #[allow(clippy::disallowed_methods, reason = "it waits for another process, in real time")]
 mod client;
+mod drafts;
 #[cfg(test)]
 mod fuzz;
 #[cfg(feature = "page")]

@@ -2,28 +2,15 @@
 
 use std::path::PathBuf;
 
-use axum::{
-    Json,
-    body::Body,
-    extract::{Path, Query, Request, State},
-    http::header::CONTENT_TYPE,
-};
-use multer::{Constraints, Multipart, SizeLimit};
+use axum::{Json, extract::State};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    DraftFile, Namesakes, NewDraft, NodeNeed, Preview, PublishEvent, PublishRequest, TransferId, WishRequest,
-    requests::{OptionalJson, read_query},
-    responses::{Answer, Events, stream_worded_events},
-};
+use super::{NodeNeed, TransferId, WishRequest, responses::Answer};
 use crate::{
     frontend::desktop,
     node::Service,
-    problem::{NodeProblem, Problem, remove_terminal_advice},
+    problem::{NodeProblem, Problem},
 };
-
-/// Most bytes of the small files in one request.
-const MAX_BATCH: u64 = 16 << 20;
 
 #[cfg(feature = "page")]
 type SharedPage = std::sync::Arc<neblo_page::Page>;
@@ -109,79 +96,4 @@ pub(super) async fn show(
         Ok(desktop::show(path.parent().filter(|_| folder).unwrap_or(&path))?)
     });
     Ok(Json(showing.await?))
-}
-
-pub(super) async fn begin_draft(State(service): State<Service>, Json(request): Json<NewDraft>) -> Answer<u32> {
-    Ok(Json(service.publications.begin_draft(&request.name).await?))
-}
-
-pub(super) async fn list_namesakes(
-    State(service): State<Service>,
-    Path(draft): Path<u32>,
-    Json(album): Json<String>,
-) -> Answer<Namesakes> {
-    Ok(Json(service.publications.list_namesakes(draft, &album).await?))
-}
-
-pub(super) async fn add_to_draft(
-    State(service): State<Service>,
-    Path(draft): Path<u32>,
-    Query(file): Query<DraftFile>,
-    body: Body,
-) -> Answer<()> {
-    Ok(Json(service.publications.add_to_draft(draft, file, body.into_data_stream()).await?))
-}
-
-pub(super) async fn preview_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Answer<Preview> {
-    Ok(word_preview(service.publications.preview_draft(draft).await?))
-}
-
-pub(super) async fn add_all_to_draft(
-    State(service): State<Service>,
-    Path(draft): Path<u32>,
-    request: Request,
-) -> Answer<()> {
-    let refuse = |error: &dyn std::fmt::Display| NodeProblem::usage(format!("cannot read the files: {error}"));
-    let media_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let boundary = multer::parse_boundary(media_type).map_err(|error| refuse(&error))?;
-    let limit = Constraints::new().size_limit(SizeLimit::new().whole_stream(MAX_BATCH));
-    let (mut parts, mut files) =
-        (Multipart::with_constraints(request.into_body().into_data_stream(), boundary, limit), Vec::new());
-    while let Some(part) = parts.next_field().await.map_err(|error| refuse(&error))? {
-        let address = format!("/?{}", part.name().unwrap_or_default()).parse().map_err(|error| refuse(&error))?;
-        let file: DraftFile = read_query(&address)?;
-        files.push((file, part.bytes().await.map_err(|error| refuse(&error))?));
-    }
-    Ok(Json(service.publications.add_all_to_draft(draft, files).await?))
-}
-
-pub(super) async fn preview_path(State(service): State<Service>, Json(path): Json<PathBuf>) -> Answer<Preview> {
-    Ok(word_preview(service.publications.preview_path(path).await?))
-}
-
-fn word_preview(mut preview: Preview) -> Json<Preview> {
-    preview.warnings.iter_mut().for_each(remove_terminal_advice);
-    Json(preview)
-}
-
-/// Leaves the options of commands out of a warning.
-pub(super) fn word_event(event: &mut PublishEvent) {
-    if let PublishEvent::Warning { message } = event {
-        remove_terminal_advice(message);
-    }
-}
-
-pub(super) async fn publish_draft(
-    State(service): State<Service>,
-    Path(draft): Path<u32>,
-    options: OptionalJson<PublishRequest>,
-) -> Events<PublishEvent> {
-    stream_worded_events(word_event, |events| async move {
-        service.publications.publish_draft(draft, options.0, events).await
-    })
-}
-
-pub(super) async fn discard_draft(State(service): State<Service>, Path(draft): Path<u32>) -> Json<()> {
-    service.publications.discard_draft(draft).await;
-    Json(())
 }

@@ -14,8 +14,8 @@ use super::{
     FolderRequest, FolderState, GetEvent, GetRequest, Invitation, InviteRequest, KeepRequest, KeeperStatus,
     KeptConnection, KnownFiles, LatestRequest, ListedCode, ListedExposure, ListedPublication, ListedTransfer,
     ListedWish, MissingDownload, NodeNeed, Paths, Peer, Preferences, PublishEvent, PublishRequest, RefuseRequest,
-    SearchRequest, SharedFolder, Transfer, TransferId, UnexposeRequest, UnpublishRequest, chooser, page, programs,
-    requests,
+    SearchRequest, SharedFolder, Transfer, TransferId, UnexposeRequest, UnpublishRequest, chooser, drafts, page,
+    programs, requests,
     responses::{Answer, ErrorResponse, Events, stream_events, stream_worded_events},
     typed, viewing,
 };
@@ -118,18 +118,20 @@ routes! {
     post "/v1/keeper/adopt" adopt: "Keeps a publication for good, and returns its name",
     post "/v1/keeper/save" save_copy: "Saves the files of an adopted copy in a folder, and returns their path",
     post "/v1/keeper/refuse" refuse_to_keep: "Refuses to keep a publication, or accepts it again, and returns its name",
-    post "/v1/drafts" page::begin_draft: "Begins a copy that is not published yet, and returns its number",
-    put "/v1/drafts/{draft}" page::add_to_draft: "Adds the body to a draft, as one file",
-    post "/v1/drafts/{draft}/files" page::add_all_to_draft: "Adds small files to a draft. Each part is named like the query of a single file",
-    post "/v1/drafts/{draft}/preview" page::preview_draft: "Says what a draft would share",
-    post "/v1/drafts/{draft}/namesakes" page::list_namesakes: "Names the files of a draft that the dropped folder with the name in the body has too",
-    post "/v1/drafts/{draft}/publish" page::publish_draft: "Publishes a draft",
-    post "/v1/drafts/{draft}/discard" page::discard_draft: "Deletes a draft",
+    post "/v1/drafts" drafts::begin_draft: "Begins a copy that is not published yet, and returns its number",
+    post "/v1/drafts/files" drafts::make_small_drafts: "Makes a draft of each small file, and says what it would share. Each part is named like the query of a single file",
+    post "/v1/drafts/publish" drafts::publish_drafts: "Publishes several drafts, without reporting progress. Discarding one stops its publishing",
+    put "/v1/drafts/{draft}" drafts::add_to_draft: "Adds the body to a draft, as one file",
+    post "/v1/drafts/{draft}/files" drafts::add_all_to_draft: "Adds small files to a draft. Each part is named like the query of a single file",
+    post "/v1/drafts/{draft}/preview" drafts::preview_draft: "Says what a draft would share",
+    post "/v1/drafts/{draft}/namesakes" drafts::list_namesakes: "Names the files of a draft that the dropped folder with the name in the body has too",
+    post "/v1/drafts/{draft}/publish" drafts::publish_draft: "Publishes a draft",
+    post "/v1/drafts/{draft}/discard" drafts::discard_draft: "Deletes a draft",
 
     post "/v1/typed/links" typed::find_pasted: "Finds the links and codes in a pasted text",
     post "/v1/typed/amount" typed::parse_amount: "Reads a size or speed, such as 200GB or 20Mbit/s, as bytes. Null means no limit",
     post "/v1/local/folder" chooser::list_local_folder: "Lists the folder at a typed path on the node's computer, or the one around a file",
-    post "/v1/local/preview" page::preview_path: "Says what publishing a path would share",
+    post "/v1/local/preview" drafts::preview_path: "Says what publishing a path would share",
     post "/v1/search" search: "Searches all that is shared",
     post "/v1/search/hit" hit: "Returns the link of a numbered hit",
     get "/v1/catalogue/whole" has_whole_catalogue: "Says whether searches stay on this computer",
@@ -272,7 +274,7 @@ async fn publish(
     browser: Browser,
     Json(request): Json<PublishRequest>,
 ) -> Events<PublishEvent> {
-    let word = if browser.is_some() { page::word_event } else { |_: &mut _| {} };
+    let word = if browser.is_some() { drafts::word_event } else { |_: &mut _| {} };
     stream_worded_events(word, |events| async move {
         service.accept_command_consent(request.allow_weak).await?;
         service.publications.publish(request, events).await

@@ -14,6 +14,7 @@ use neblo_platform::{
     rights::{create_private_folder, create_private_options, ensure_private_folder},
 };
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     formats::names::windows::{adapt_name, is_storable},
@@ -32,14 +33,21 @@ const MAX_DRAFTS: usize = 1000;
 /// After this time, nobody looks at a draft any more. A page that was closed in order has discarded its own.
 const DRAFT_LIFETIME: Duration = Duration::from_secs(86_400);
 
+/// A copy that is not published yet. It lies in a folder of its own.
+#[derive(Debug)]
+struct Draft {
+    path: PathBuf,
+    began: Instant,
+    ended: CancellationToken,
+}
+
 /// The folder of copies in the data directory.
 #[derive(Debug)]
 pub(in crate::node) struct Copies {
     store: Store,
     dir: PathBuf,
     has_windows_names: bool,
-    /// Copies that are not published yet, with the times when they began. Each lies in a folder of its own.
-    drafts: Mutex<BTreeMap<u32, (PathBuf, Instant)>>,
+    drafts: Mutex<BTreeMap<u32, Draft>>,
     /// The entries that the database does not know.
     unknown: Mutex<BTreeSet<String>>,
     /// The entries that may be unused: those that were just made, and those of ended drafts and publications.
@@ -81,28 +89,38 @@ impl Copies {
                 .advise("share a folder with all of them"));
         }
         let number = rand::random();
-        drafts.insert(number, (self.choose_path(name)?, now));
+        drafts.insert(number, Draft { path: self.choose_path(name)?, began: now, ended: CancellationToken::new() });
         Ok(number)
     }
 
     /// The path of a draft's file or folder.
     pub(in crate::node) fn find_draft(&self, number: u32) -> Result<PathBuf, NodeProblem> {
-        let found = self.drafts.lock().get(&number).map(|(path, _)| path.clone());
+        self.read_draft(number, |draft| draft.path.clone())
+    }
+
+    /// Returns a token that is cancelled once the draft is published or discarded.
+    pub(in crate::node) fn watch_draft(&self, number: u32) -> Result<CancellationToken, NodeProblem> {
+        self.read_draft(number, |draft| draft.ended.clone())
+    }
+
+    fn read_draft<T>(&self, number: u32, read: impl FnOnce(&Draft) -> T) -> Result<T, NodeProblem> {
+        let found = self.drafts.lock().get(&number).map(read);
         found
             .ok_or_else(|| NodeProblem::new(Code::NotFound, "the node no longer has this copy").advise("drop it again"))
     }
 
     pub(in crate::node) fn end_draft(&self, number: u32) {
-        if let Some((path, _)) = self.drafts.lock().remove(&number) {
-            self.release(&path);
+        if let Some(draft) = self.drafts.lock().remove(&number) {
+            draft.ended.cancel();
+            self.release(&draft.path);
         }
     }
 
     /// Returns whether there were any.
     pub(in crate::node) fn end_old_drafts(&self, now: Instant) -> bool {
         let mut drafts = self.drafts.lock();
-        let old = drafts.extract_if(.., |_, (_, began)| now.saturating_duration_since(*began) >= DRAFT_LIFETIME);
-        old.map(|(_, (path, _))| self.release(&path)).count() > 0
+        let old = drafts.extract_if(.., |_, draft| now.saturating_duration_since(draft.began) >= DRAFT_LIFETIME);
+        old.map(|(_, draft)| self.release(&draft.path)).count() > 0
     }
 
     /// Notes that the entry with this path in it may be unused. It ignores a user's own file.
@@ -231,7 +249,7 @@ impl Copies {
     /// All others stay. They may be younger than a restored database, and nothing else may have their data.
     pub(super) fn delete_unused(&self, names: BTreeSet<String>) -> Result<(), NodeProblem> {
         let explain = |error| failed(&self.dir, &error);
-        let drafts: BTreeSet<_> = self.drafts.lock().values().filter_map(|(path, _)| self.find_entry(path)).collect();
+        let drafts: BTreeSet<_> = self.drafts.lock().values().filter_map(|it| self.find_entry(&it.path)).collect();
         let mut deleted = Vec::new();
         for name in names.difference(&drafts) {
             if self.store.is_copy_used(name)? {

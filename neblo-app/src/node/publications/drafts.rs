@@ -3,6 +3,7 @@
 
 use std::ops::ControlFlow;
 use std::path::{Component, Path, PathBuf};
+use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
 use axum::body::Bytes;
@@ -16,9 +17,9 @@ use super::{
 };
 use crate::{
     formats::names::check_name,
-    model::{DraftFile, Preview, PublishEvent, PublishRequest},
+    model::{DraftFile, DraftOrder, Preview, PublishEvent, PublishRequest, PublishedDraft, SmallDraft},
     node::{contents::Copies, publications::Publications, run_blocking},
-    problem::NodeProblem,
+    problem::{Code, NodeProblem},
     storage::{
         content::Extras,
         traces::{self, Rehearsal},
@@ -37,6 +38,28 @@ fn describe_scan(scan: &Scan, warnings: Vec<String>) -> Preview {
         timed,
         left_out: refused,
         untried,
+    }
+}
+
+/// Reads the events of publishing until `stop` completes. Dropping them stops the publishing.
+async fn collect_events(
+    mut events: mpsc::Receiver<PublishEvent>,
+    stop: impl Future<Output = ()>,
+) -> Option<PublishedDraft> {
+    let mut stop = pin!(stop);
+    let mut warnings = Vec::new();
+    loop {
+        let event = tokio::select! {
+            // A draft also ends because it is published.
+            biased;
+            event = events.recv() => event?,
+            () = &mut stop => return None,
+        };
+        match event {
+            PublishEvent::Warning { message } => warnings.push(message),
+            PublishEvent::Published(publication) => return Some(PublishedDraft { link: publication.link, warnings }),
+            PublishEvent::Hashing { .. } | PublishEvent::Announcing | PublishEvent::Error(_) => {}
+        }
     }
 }
 
@@ -75,6 +98,20 @@ impl Publications {
             Copies::save_small(&path, modified, &bytes)
         };
         run_blocking(move || files.into_iter().try_for_each(save)).await
+    }
+
+    /// Makes a draft of one small file. After a failure, none is left.
+    pub(crate) async fn make_small_draft(&self, file: DraftFile, bytes: Bytes) -> Result<SmallDraft, NodeProblem> {
+        let draft = self.begin_draft(&file.path).await?;
+        let filling = async {
+            self.add_all_to_draft(draft, vec![(file, bytes)]).await?;
+            self.preview_draft(draft).await
+        };
+        let preview = filling.await;
+        if preview.is_err() {
+            self.discard_draft(draft).await;
+        }
+        Ok(SmallDraft { draft, preview: preview? })
     }
 
     /// Returns the path and the date of a file in a draft.
@@ -128,6 +165,7 @@ impl Publications {
         options: PublishRequest,
         events: mpsc::Sender<PublishEvent>,
     ) -> Result<(), NodeProblem> {
+        let _permit = self.permits.publishing.begin().await;
         let path = self.contents.copies.find_draft(draft)?;
         let (contents, copy) = (self.contents.clone(), path.clone());
         let explain = |error| NodeProblem::failed(format!("cannot keep a copy of the files: {error}"));
@@ -135,6 +173,26 @@ impl Publications {
         self.publish_copy(path, options, events).await?;
         self.discard_draft(draft).await;
         Ok(())
+    }
+
+    /// Publishes one of several drafts that share a request. It stops if the draft is discarded, or once the caller `has_gone`.
+    pub(crate) async fn publish_order(
+        &self,
+        order: DraftOrder,
+        has_gone: impl Future<Output = ()>,
+    ) -> Result<PublishedDraft, NodeProblem> {
+        let ended = self.contents.copies.watch_draft(order.draft)?;
+        let (sender, events) = mpsc::channel(1);
+        let publishing = self.publish_draft(order.draft, order.options, sender);
+        let stop = async {
+            tokio::select! {
+                () = ended.cancelled() => {}
+                () = has_gone => {}
+            }
+        };
+        let (published, collected) = tokio::join!(publishing, collect_events(events, stop));
+        published?;
+        collected.ok_or_else(|| NodeProblem::new(Code::Interrupted, "nobody waits for the link any more"))
     }
 
     /// Ends a draft. Its files are deleted unless they are published.
@@ -178,6 +236,30 @@ mod tests {
             publications.discard_draft(draft).await;
             assert!(!source.parent().unwrap().exists());
             add(publications, draft, "photos/2.jpg").await.unwrap_err();
+        });
+    }
+
+    #[test]
+    fn discarding_a_draft_stops_its_order() {
+        neblo_testing::run(async |net| {
+            let dir = tempfile::tempdir().unwrap();
+            let node = start_node(&net, dir.path()).await;
+            let publications = &node.service.publications;
+            let file = DraftFile { path: "note.txt".to_owned(), modified: None };
+            let draft = publications.make_small_draft(file, "a mistake".into()).await.unwrap().draft;
+            // Another task publishes, so the file stays on the disk.
+            let _publishing = publications.contents.publishing.read().await;
+            let earlier_version = publications.sources.paths.lock(Path::new("note.txt")).await;
+            let order = DraftOrder { draft, options: PublishRequest::default() };
+            let discarding = async {
+                net.advance(Duration::from_secs(1)).await;
+                publications.discard_draft(draft).await;
+                net.advance(Duration::from_secs(1)).await;
+                drop(earlier_version);
+            };
+            let (published, ()) = tokio::join!(publications.publish_order(order, std::future::pending()), discarding);
+            assert_eq!(published.unwrap_err().code, Code::Interrupted);
+            assert!(publications.list_publications().await.unwrap().is_empty());
         });
     }
 }
