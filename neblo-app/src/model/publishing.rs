@@ -298,6 +298,9 @@ pub(crate) struct PublicationFilter {
     pub(crate) path: Option<String>,
     /// A published name.
     pub(crate) name: Option<String>,
+    /// Also all in whose source the node's last check has found a change or a fault.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) changed: bool,
 }
 
 /// The user's answer whether the node publishes each new version of these publications.

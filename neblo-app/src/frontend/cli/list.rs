@@ -17,7 +17,7 @@ use crate::{
         codes::link::{Inside, Kind, Link},
         units::{describe_day, describe_moment, human},
     },
-    frontend::api::{Exposed, FolderListing, ListedPublication, PublicationState, Status},
+    frontend::api::{Client, Exposed, FolderListing, ListedPublication, PublicationState, Status},
     model::Revealing,
     problem::{Problem, quote},
     storage::traces::{describe_refused, list_examples},
@@ -106,12 +106,17 @@ fn describe_revealing(Revealing { files, examples }: &Revealing) -> String {
     }
 }
 
+async fn read_publications(env: &Env, client: &Client) -> Result<Vec<ListedPublication>, Problem> {
+    env.say_if_slow("checking the published files", client.get("/v1/publications")).await
+}
+
 /// Lists what this node shares.
 async fn list_own(env: &Env) -> Result<(), Problem> {
     let client = env.client()?;
-    env.ask_about_new_versions(&client).await?;
-    let listed = client.get("/v1/publications");
-    let publications: Vec<ListedPublication> = env.say_if_slow("checking the published files", listed).await?;
+    let mut publications = read_publications(env, &client).await?;
+    if env.ask_about_new_versions(&client, &publications).await? {
+        publications = read_publications(env, &client).await?;
+    }
     let exposed: Vec<Exposed> = client.get("/v1/exposed").await?;
     if publications.is_empty() && exposed.is_empty() {
         env.out.say(format_args!("nothing is published; next: {}", env.write_command("publish PATH")));

@@ -2,6 +2,7 @@
 
 mod kept;
 mod later;
+mod polling;
 mod versions;
 
 use std::collections::BTreeSet;

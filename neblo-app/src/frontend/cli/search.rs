@@ -116,7 +116,7 @@ impl Search {
             is_typing: false,
         };
         let client = env.client()?;
-        env.ask_about_new_versions(&client).await?;
+        env.ask_about_noticed_versions(&client).await?;
         let mut events = client.lines::<CommandSearchEvent>("/v1/search", &request).await?;
         let (mut number, today) = (0_usize, find_today());
         while let Some(CommandSearchEvent {

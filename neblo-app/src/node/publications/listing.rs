@@ -112,7 +112,7 @@ impl Publications {
         Ok(self.describe_listed(self.list_versions(|_| true)).await)
     }
 
-    /// Lists some publications. Its time does not grow with the others.
+    /// Lists some publications. It looks at the sources of no others.
     pub(crate) async fn find_publications(
         &self,
         filter: PublicationFilter,
@@ -129,6 +129,10 @@ impl Publications {
             }
         }
         found.extend(self.find_versions(&keys, |_| true));
+        if filter.changed {
+            let read = |slot: &Slot| slot.record.has_noticed_change().then(|| slot.record.version.clone());
+            found.extend(self.executor.select(read));
+        }
         sort_by_age(&mut found);
         Ok(self.describe_listed(found).await)
     }

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::Env;
+use super::{Env, polling::find_listed};
 use crate::{
     frontend::api::{Client, KeeperAnswer, ListedPublication, NodeUse, Status},
     problem::{Code, Problem},
 };
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// A list of thousands keeps the node from serving the keeper. So the pause takes this many times as long, up to the longest one.
+const PAUSE_FACTOR: u32 = 4;
+const LONGEST_PAUSE: Duration = Duration::from_secs(3);
 
 /// Returns how long the command waits while keepers answer so. `sent_for` is the time for which the node has been sending.
 fn choose_patience(answer: Option<KeeperAnswer>, sent_for: Duration) -> Duration {
@@ -42,10 +45,12 @@ pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &BTreeSet
     let (mut paths, mut said) = (BTreeSet::<String>::new(), "");
     let (mut last_answer, mut since, mut sent_for) = (None, Instant::now(), Duration::ZERO);
     loop {
-        let mut listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+        let asked_at = Instant::now();
+        let mut listed = find_listed(client, links, &paths).await?;
+        let pause = LOOK_EVERY.max(asked_at.elapsed().saturating_mul(PAUSE_FACTOR)).min(LONGEST_PAUSE);
         let is_new_version = |it: &ListedPublication| it.follow && paths.contains(it.source_path());
         listed.retain(|it| links.contains(&it.publication.link) || is_new_version(it));
-        paths = listed.iter().map(|it| it.source_path().to_owned()).collect();
+        paths = listed.iter().filter(|it| it.follow).map(|it| it.source_path().to_owned()).collect();
         if listed.is_empty() {
             return Err(Problem::new(Code::NotFound, "it was unpublished before a keeper had a copy"));
         }
@@ -70,7 +75,7 @@ pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &BTreeSet
         let is_sending = answer > Some(KeeperAnswer::Declined) && client.get::<NodeUse>("/v1/use").await?.uploads > 0;
         if std::mem::replace(&mut last_answer, answer) != answer || is_sending {
             since = Instant::now();
-            sent_for += if is_sending { LOOK_EVERY } else { Duration::ZERO };
+            sent_for += if is_sending { pause } else { Duration::ZERO };
         }
         if since.elapsed() > choose_patience(answer, sent_for) {
             return Err(explain(name, answer));
@@ -83,6 +88,6 @@ pub(super) async fn wait_until_kept(env: &Env, client: &Client, links: &BTreeSet
         if std::mem::replace(&mut said, news) != news {
             env.out.say(news);
         }
-        sleep(LOOK_EVERY).await;
+        sleep(pause).await;
     }
 }

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::polling::find_listed;
 use crate::{
     formats::units::describe_moment,
-    frontend::{
-        api::{Client, ListedPublication},
-        cli::Env,
-    },
+    frontend::{api::Client, cli::Env},
     problem::Problem,
 };
 
@@ -18,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 pub(super) async fn report_batch(env: &Env, client: &Client, links: &BTreeSet<String>) -> Result<(), Problem> {
     let waiting = async {
         loop {
-            let mut listed: Vec<ListedPublication> = client.get("/v1/publications").await?;
+            let mut listed = find_listed(client, links, &BTreeSet::new()).await?;
             listed.retain(|it| it.later && links.contains(&it.publication.link));
             // Thumbnails that missed the batch would tell when their publisher came back.
             if listed.iter().all(|it| !it.awaits_previews) {

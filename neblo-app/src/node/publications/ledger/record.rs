@@ -181,6 +181,12 @@ impl Record {
         self.source_problem.clone().or_else(|| Some(self.failed_row.as_ref()?.reason.clone()))
     }
 
+    /// Whether a check has found that its source differs from what is published.
+    pub(crate) fn has_noticed_change(&self) -> bool {
+        let is_lost = self.version.publication.state == PublicationState::SourceLost;
+        is_lost || self.has_new_files || self.source_problem.is_some()
+    }
+
     /// Tells why it has no row yet.
     pub(crate) fn explain_wait(&self) -> Option<&'static str> {
         match (&self.kept, self.wait) {

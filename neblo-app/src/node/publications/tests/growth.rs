@@ -15,7 +15,7 @@ use crate::{
     config::Config,
     formats::metadata::Metadata,
     frontend::output::Output,
-    model::{PublicationFilter, PublishEvent, PublishRequest, UnpublishRequest},
+    model::{PublicationFilter, PublicationState, PublishEvent, PublishRequest, UnpublishRequest},
     node::{
         Node,
         tests::{start_node, start_node_with},
@@ -73,7 +73,11 @@ async fn count_work(publications: &Publications, dir: &Path) -> [usize; 2] {
     let path = dir.join("one.txt");
     publish_file(publications, &path, "first").await;
     let link = publish_file(publications, &path, "edited").await;
-    let filter = PublicationFilter { link: None, path: Some(path.display().to_string()), name: Some("one.txt".into()) };
+    let filter = PublicationFilter {
+        path: Some(path.display().to_string()),
+        name: Some("one.txt".into()),
+        ..PublicationFilter::default()
+    };
     assert_eq!(publications.find_publications(filter).await.unwrap().len(), 1);
     unpublish(publications, link).await;
     unpublish(publications, publish_text(publications, "typed".into()).await).await;
@@ -103,6 +107,27 @@ fn work_on_one_publication_does_not_grow_with_the_others() {
         assert_eq!(later_records, records);
         let copies = fs::read_dir(publications.node.store().locate_copies()).unwrap();
         assert_eq!(copies.count(), OTHERS / 2 + 1);
+    });
+}
+
+#[test]
+fn a_filter_finds_the_changed_sources_among_the_others() {
+    neblo_testing::run(async |net| {
+        let dir = tempfile::tempdir().unwrap();
+        let nodes = start_network(&net, dir.path()).await;
+        let publications = &nodes[2].service.publications;
+        for name in ["edited.txt", "same.txt"] {
+            publish_file(publications, &dir.path().join(name), name).await;
+        }
+        let filter = PublicationFilter { changed: true, ..PublicationFilter::default() };
+        assert!(publications.find_publications(filter.clone()).await.unwrap().is_empty());
+
+        fs::write(dir.path().join("edited.txt"), "now it is longer").unwrap();
+        publications.check_publications().await;
+        let found = publications.find_publications(filter).await.unwrap();
+        let [changed] = &found[..] else { panic!("{found:?}") };
+        assert_eq!(changed.publication.name, "edited.txt");
+        assert!(changed.undecided && changed.publication.state == PublicationState::Changed, "{changed:?}");
     });
 }
 
