@@ -67,10 +67,15 @@ pub(crate) fn save_meeting(path: &Path, meets: bool) -> Result<(), Problem> {
     change_file(path, |document| set_in_table(document, super::ipfs::TABLE, "meet", meets.into()))
 }
 
-/// Saves the addresses at which others reach this node.
-pub(crate) fn save_announce(path: &Path, announce: &[Multiaddr]) -> Result<(), Problem> {
-    let addresses: Array = announce.iter().map(ToString::to_string).collect();
-    change_file(path, |document| set_value(document, "announce", addresses.into()))
+/// Saves the addresses at which others reach this node. They lead to the ports in `listen`, so those are saved too, if there are any.
+pub(crate) fn save_announce(path: &Path, announce: &[Multiaddr], listen: &[Multiaddr]) -> Result<(), Problem> {
+    change_file(path, |document| {
+        for (key, addresses) in [("announce", announce), ("listen", listen)] {
+            if !addresses.is_empty() {
+                set_value(document, key, Array::from_iter(addresses.iter().map(ToString::to_string)).into());
+            }
+        }
+    })
 }
 
 /// Saves the only network interface that the node uses.

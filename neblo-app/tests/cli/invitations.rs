@@ -253,3 +253,14 @@ fn a_node_with_other_settings_names_the_one_that_differs() {
     }
     assert!(first.status()["trouble"].is_null());
 }
+
+#[test]
+fn a_plain_restart_listens_where_the_announced_address_leads() {
+    let dir = tempdir().unwrap();
+    let data = dir.path().join("data");
+    let mut node = Node::start(&data, &[&LISTEN[..], &["--announce", "/ip4/127.0.0.1/tcp/4001"]].concat());
+    let before = node.status()["listen_addrs"].clone();
+    node.signal(Signal::Terminate);
+    assert_eq!(node.wait(SOON), Some(0));
+    assert_eq!(Node::start(&data, &[]).status()["listen_addrs"], before);
+}

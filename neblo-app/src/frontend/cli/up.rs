@@ -120,7 +120,7 @@ pub(super) struct ReachArgs {
     /// Address to listen on; port 0 picks a free port and keeps it across restarts
     #[arg(long, value_name = "MULTIADDR", value_parser = listen_address)]
     listen: Vec<Multiaddr>,
-    /// Address where others reach this node, such as a forwarded port of your router; the node remembers it
+    /// Address where others reach this node, such as a forwarded port of your router; the node remembers it, and --listen beside it
     #[arg(long, value_name = "MULTIADDR", value_parser = announced_address)]
     announce: Vec<Multiaddr>,
     /// Use only this network interface, such as a VPN's, and stay silent while it is down; the node remembers it
@@ -158,7 +158,7 @@ impl ReachArgs {
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), Problem> {
         let file = data_dir.join(CONFIG_FILE);
         if !self.announce.is_empty() {
-            settings::save_announce(&file, &self.announce)?;
+            settings::save_announce(&file, &self.announce, &self.listen)?;
         }
         if self.hide_home {
             settings::save_switch(&file, "hide_home")?;
