@@ -9,7 +9,9 @@ use std::process::Command;
 use axum::{body::Body, http::Request};
 use futures::StreamExt;
 use http_body_util::BodyExt;
-use neblo_behaviour::store::{MemoryBackend, SignedRecord, SignedRecords, SqliteBackend, Store};
+use neblo_behaviour::store::{
+    self, ContentHash, MemoryBackend, Rule, SignedRecord, SignedRecords, SqliteBackend, Store,
+};
 use neblo_host::{Folder, Host, libp2p::identity::Keypair, topic::TopicEvent};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -38,6 +40,7 @@ fn what_each_release_has_stored_opens_whole() {
         neblo_testing::run(async |net| check_data_directory(&net, release).await);
     }
     neblo_testing::run(async |net| check_framework(&net).await);
+    neblo_testing::run(async |net| check_encrypted_stores(&net).await);
 }
 
 #[test]
@@ -293,4 +296,44 @@ async fn check_framework(net: &Testnet) {
 
     // The codes of that release close too.
     net.wait_until(async || ann.list_codes().await.unwrap().iter().filter(|code| code.is_closed).count() == 2).await;
+}
+
+/// Runs a store on two hosts. The first has the archive's file, and the second begins empty.
+async fn start_store(hosts: &[Host; 2], port: u16, rule: impl Rule + Copy, file: PathBuf) -> Store {
+    let [first, second] = hosts.each_ref().map(|host| host.handle().clone().without_anonymity());
+    let builder = Store::builder(port, rule).with_backend(SqliteBackend::open(file).unwrap());
+    let (store, running) = builder.start(&first).await.unwrap();
+    tasks::spawn(running);
+    tasks::spawn(Store::builder(port, rule).with_backend(MemoryBackend::default()).start(&second).await.unwrap().1);
+    store
+}
+
+/// Opens the files of two stores with encrypted values, signed ends and a deletion. Their keys still read them.
+async fn check_encrypted_stores(net: &Testnet) {
+    let archive = Archive::unpack("framework-0.3.0");
+    let open =
+        |name| archive.add_machine(net).attach(Host::builder(Folder::open(archive.path(name)).unwrap()).unwrap());
+    let ann = open("ann").start().await.unwrap();
+    ann.join(|| ()).await.unwrap();
+    let ben = open("ben").accept_addresses(&ann.write_address_message().unwrap()).unwrap().start().await.unwrap();
+    ben.join(|| ()).await.unwrap();
+    let hosts = [ann, ben];
+    let read_key = |name: &str| serde_json::from_value::<Vec<u8>>(archive.facts[name].clone()).unwrap();
+
+    let records = start_store(&hosts, 2000, SignedRecords::new(), archive.path("records.sqlite")).await;
+    for (name, version, data) in [("secret", 3, "on holiday"), ("clear", 2, "e4 is best")] {
+        let record = SignedRecord::from_bytes(&records.get(read_key(name)).await.unwrap().unwrap()).unwrap();
+        assert_eq!((record.version(), record.data()), (version, data.as_bytes()));
+    }
+    assert_eq!(records.get(read_key("deleted")).await.unwrap(), None);
+    let week = Duration::from_secs(7 * 24 * 3600);
+    let end = std::time::UNIX_EPOCH + Duration::from_secs(archive.facts["stopped_at"].as_u64().unwrap()) + week;
+    let signer = Keypair::ed25519_from_bytes([7; 32]).unwrap();
+    let again = SignedRecord::sign(&signer, "plan", 5, "a mistake", end).unwrap();
+    assert_eq!(again.key().to_vec(), read_key("deleted"));
+    let refused = records.put(again.key(), again.to_bytes(), week).await;
+    assert!(matches!(refused, Err(store::Error::Superseded { .. })), "{refused:?}");
+
+    let blocks = start_store(&hosts, 2001, ContentHash::new(), archive.path("blocks.sqlite")).await;
+    assert_eq!(blocks.get(read_key("block")).await.unwrap().unwrap(), b"a block");
 }
