@@ -38,7 +38,7 @@ impl fmt::Debug for ConnectLink {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectLinkError {
     /// It holds no such link.
-    #[error("this is not a link to a service: those begin with {SCHEME}")]
+    #[error("this is not a link to a service: those begin with {SCHEME}, and a program's address ends in .neblo")]
     Other,
     /// It is a link to content.
     #[error("this is a link to a file or folder, not to a service")]

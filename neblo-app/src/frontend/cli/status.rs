@@ -208,7 +208,7 @@ fn count_shared(status: &api::Status) -> String {
         count(status.services.exposed, "service", "services"),
     ) {
         (Some(files), Some(services)) => format!("{files}, and {services}"),
-        (files, services) => files.or(services).unwrap_or_else(|| "nothing yet".to_owned()),
+        (files, services) => files.or(services).unwrap_or_else(|| "nothing right now".to_owned()),
     }
 }
 
