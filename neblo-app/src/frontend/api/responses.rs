@@ -30,14 +30,16 @@ pub(super) type Answer<T> = Result<Json<T>, ErrorResponse>;
 pub(super) struct Events<E>(Body, PhantomData<fn() -> E>);
 
 impl<E: Serialize + Send + 'static> Events<E> {
-    fn new(events: impl Stream<Item = Result<E, ApiProblem>> + Send + Unpin + 'static) -> Self {
+    fn new(events: impl Stream<Item = Result<E, ErrorResponse>> + Send + Unpin + 'static) -> Self {
         let mut events = events.fuse();
         let chunks = stream::poll_fn(move |context| {
             let mut chunk = Vec::new();
             while chunk.len() < FULL_CHUNK {
                 match events.poll_next_unpin(context) {
                     Poll::Ready(Some(Ok(event))) => serde_json::to_writer(&mut chunk, &event)?,
-                    Poll::Ready(Some(Err(problem))) => serde_json::to_writer(&mut chunk, &ErrorEvent::Error(problem))?,
+                    Poll::Ready(Some(Err(failure))) => {
+                        serde_json::to_writer(&mut chunk, &ErrorEvent::Error(*failure.error))?
+                    }
                     _ if !chunk.is_empty() => break,
                     Poll::Ready(None) => return Poll::Ready(None),
                     Poll::Pending => return Poll::Pending,
@@ -139,7 +141,7 @@ where
 
 /// Streams events that are made only when the reader has room for them.
 pub(super) fn forward_events<E: Serialize + Send + 'static>(events: EventStream<E>) -> Events<E> {
-    Events::new(events.map(|event| event.map_err(ApiProblem::from)))
+    Events::new(events.map(|event| event.map_err(ErrorResponse::from)))
 }
 
 #[cfg(test)]
