@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
+use data_encoding::HEXLOWER;
 use libp2p::Multiaddr;
 use neblo_behaviour::OverlayAddr;
 use neblo_host::SavedState;
@@ -66,7 +67,7 @@ impl Remembered {
         saved.first_relays = self.relays.get(network).into_iter().flatten().filter_map(read_relay).collect();
         saved.has_founded = self.founded.contains(network);
         saved.public_addresses = self.outside.get(network).cloned().unwrap_or_default();
-        saved.circle = hex::decode(&*self.circle).unwrap_or_default();
+        saved.circle = HEXLOWER.decode(self.circle.as_bytes()).unwrap_or_default();
         saved.ipfs_hosts.clone_from(&self.ipfs_hosts);
         saved
     }
@@ -85,7 +86,7 @@ impl Remembered {
         replace(&mut self.relays, network, relays.collect());
         self.founded.extend(saved.has_founded.then(|| network.to_owned()));
         replace(&mut self.outside, network, saved.public_addresses.clone());
-        self.circle = hex::encode(&saved.circle).into();
+        self.circle = HEXLOWER.encode(&saved.circle).into();
         self.ipfs_hosts.clone_from(&saved.ipfs_hosts);
     }
 }

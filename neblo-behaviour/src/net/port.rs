@@ -148,7 +148,7 @@ impl Port {
         drop(ports);
         let mut state = port.state.lock();
         if state.backlog.as_ref().is_some_and(|backlog| !backlog.is_closed()) {
-            return Err(Failure::Invalid("this node serves that already"));
+            return Err(Failure::Invalid("this node has a listener of this name already; close that one first"));
         }
         state.backlog = Some(backlog);
         drop(state);

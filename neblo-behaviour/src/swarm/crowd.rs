@@ -68,7 +68,7 @@ pub(crate) struct Crowd {
     pub(crate) too_few: Option<usize>,
     /// Whether the user's consent for the whole node holds.
     pub(crate) has_consent: bool,
-    pub(crate) company: Company,
+    pub(crate) company: Arc<Company>,
 }
 
 impl Crowd {

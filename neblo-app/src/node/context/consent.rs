@@ -213,7 +213,7 @@ impl Context {
     /// Wakes all who wait for a consent whenever members come or go, until the node stops.
     pub(in crate::node) async fn keep_consents(self: Arc<Self>) {
         let mut watcher = self.watcher.clone();
-        let mut before = Company::default();
+        let mut before = Arc::default();
         loop {
             let company = watcher.company();
             if company != before

@@ -222,8 +222,12 @@ impl Context {
         let mut remembered = self.data.remembered();
         if self.is_in_circle() {
             // Somebody who was removed is not away.
-            let members: Vec<_> = self.watcher.company().known.iter().filter_map(|peer| peer_name(peer)).collect();
-            remembered.seen.values_mut().for_each(|seen| seen.retain(|peer, _| members.contains(peer)));
+            let company = self.watcher.company();
+            for seen in remembered.seen.values_mut() {
+                seen.retain(|name, _| {
+                    name.parse().is_ok_and(|peer: libp2p::PeerId| company.known.contains(&peer.to_bytes()))
+                });
+            }
         }
         remembered.count_computers(network, &present, now)
     }

@@ -16,7 +16,7 @@ use crate::context::{Peer, below};
 const PERSON: u64 = 1 << 40;
 
 /// The place of a node in the tree of invitations.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Lineage {
     /// The codes and members from a code of the founder down to the node. The founder's own nodes begin with the founder.
     branches: Vec<BranchId>,
@@ -49,8 +49,8 @@ pub enum Party<P> {
     Person(u128),
 }
 
-/// Tells which nodes belong to one person. In an open network, each node is a person. It is cheap to clone.
-#[derive(Clone, Debug)]
+/// Tells which nodes belong to one person. In an open network, each node is a person. It is cheap to clone, and to compare with a clone.
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[derive_where(Default)]
 pub struct People<P>(Option<Arc<BTreeMap<P, Arc<Lineage>>>>);
 

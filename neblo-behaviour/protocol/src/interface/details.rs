@@ -56,7 +56,7 @@ pub struct Details {
     pub computers: Option<usize>,
     /// The other members, whom a consent may name.
     #[doc(hidden)]
-    pub company: super::Company,
+    pub company: std::sync::Arc<super::Company>,
     /// Whether the application accepts weak anonymity for all its commands, among those who are online now.
     #[doc(hidden)]
     pub allows_weak: bool,

@@ -7,7 +7,7 @@ use crate::interface::{Company, Consent};
 impl<P: Peer> Node<P> {
     /// Returns whether the user's consent for the whole node holds now.
     pub(super) fn allows_weak(&self) -> bool {
-        self.consent.as_ref().is_some_and(|consent| consent.holds(&self.describe_company()))
+        self.consent.as_ref().is_some_and(|consent| consent.holds(&self.read_census().company))
     }
 
     /// Returns whether this node has learnt who is online. Until then, any consent would hold.
@@ -16,7 +16,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Lists the members of this node's subgroups. Without subgroups, it lists its neighbours on the ring.
-    fn list_company(&self) -> Vec<P> {
+    pub(super) fn list_company(&self) -> Vec<P> {
         if self.config.subgroups {
             return self.fellow_members.clone();
         }

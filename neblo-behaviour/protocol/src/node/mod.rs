@@ -40,11 +40,12 @@
 //! | holds the connections that it needs | `connections` |
 //! | does without the peers that limits or bans keep from it | `obstacles` |
 //! | begins and ends all state for a peer | `link_lifetime` |
-//! | shows its state | `status`, `log` |
+//! | shows its state | `status`, `census`, `log` |
 
 mod admission;
 mod anonymity;
 mod catalogue;
+mod census;
 mod commands;
 mod connections;
 mod connectivity;
@@ -106,6 +107,7 @@ use super::topics::Topics;
 use crate::address::OverlayAddr;
 use admission::HeldFrames;
 use anonymity::{Anonymity, HardenedPaths};
+use census::CensusCache;
 use connections::Connections;
 pub use frame::{Frame, Hello};
 pub use input::Input;
@@ -277,6 +279,7 @@ pub struct Node<P: Peer> {
     open_servers: BTreeSet<P>,
     /// All members of this peer's subgroups, in order.
     fellow_members: Vec<P>,
+    census: CensusCache<P>,
     held_frames: HeldFrames<P>,
     /// When the catalogue last heard of a change among the leaders.
     leaders_changed_at: Time,
@@ -367,6 +370,7 @@ impl<P: Peer> Node<P> {
             avoided_by_application: Vec::new(),
             open_servers: BTreeSet::new(),
             fellow_members: Vec::new(),
+            census: CensusCache::default(),
             held_frames: HeldFrames::default(),
             leaders_changed_at: Time(0),
             distant_peers: BTreeSet::new(),

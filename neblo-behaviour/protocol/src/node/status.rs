@@ -1,6 +1,7 @@
 //! The state of a node, for people, monitoring and tests.
 
 use super::Node;
+use super::census::encode_peers;
 use crate::address::OverlayAddr;
 use crate::client::AnonymitySet;
 use crate::connectivity::Route;
@@ -96,16 +97,17 @@ impl<P: Peer> Node<P> {
         let home = self.subgroups.home();
         let (publications, publications_held) = self.client.publications();
         let leader = home.and_then(|home| home.leader());
-        let anonymity_set = self.anonymity_set();
+        let census = self.read_census();
+        let allows_weak = self.allows_weak();
         let (paths_ready, has_view) = (self.paths.ready(), self.paths.has_view());
-        let is_hidden = paths_ready.contains(&Purpose::Publishing) && anonymity_set.members >= AnonymitySet::LEAST;
+        let has_crowd = allows_weak || census.anonymity_set >= AnonymitySet::LEAST;
+        let is_hidden = paths_ready.contains(&Purpose::Publishing) && has_crowd;
         let future_set = self.future_anonymity_set();
         let carriers = match future_set {
             Some(members) => members.saturating_sub(AnonymitySet::NON_CARRIERS),
-            None => self.paths.carriers(),
+            None => census.carriers,
         };
         let members = home.iter().flat_map(|home| home.list.members.iter()).map(|member| member.contact.peer);
-        let allows_weak = self.allows_weak();
         // The leader of the only subgroup has its paths there, once it needs them.
         let leads_all = self.subgroups.leads()
             && self.subgroups.largest_other() == 0
@@ -125,7 +127,7 @@ impl<P: Peer> Node<P> {
             leader: leader.map(|leader| leader.contact.peer.to_bytes()),
             members: home.map_or(0, |home| home.list.members.len()),
             candidate: self.subgroups.candidate_rank(),
-            anonymity_set: self.paths.anonymity_set(),
+            anonymity_set: census.anonymity_set,
             carriers,
             ready: has_leader && can_hide,
             leaders: self.subgroups.leaders().count() + usize::from(self.subgroups.leads()),
@@ -146,20 +148,19 @@ impl<P: Peer> Node<P> {
 
     /// Returns the facts that [`status`](Self::status) lacks.
     pub fn details(&self) -> Details {
-        let encode = |peers: &[P]| peers.iter().map(|peer| peer.to_bytes()).collect();
-        let is_admitted = |peer: &&P| self.subgroups.people().admits(**peer);
+        let census = self.read_census();
         Details {
             // Only the binding knows these two.
             outdated_peers: Vec::new(),
             has_left: false,
-            possible_first_relays: self.paths.count_pool(),
+            possible_first_relays: census.possible_first_relays,
             is_first_link_relayed: self.paths.is_first_link_relayed(),
             relayed_members: self.connectivity.list(Route::Relayed).count(),
-            members: encode(&self.fellow_members),
-            own_nodes: encode(&self.paths.list_own_nodes()),
-            leader_nodes: encode(&self.paths.list_leader_nodes()),
-            first_relay_nodes: encode(&self.paths.list_first_relay_nodes()),
-            holders: encode(&self.topics.list_holders()),
+            members: census.members.clone(),
+            own_nodes: census.own_nodes.clone(),
+            leader_nodes: census.leader_nodes.clone(),
+            first_relay_nodes: census.first_relay_nodes.clone(),
+            holders: encode_peers(&self.topics.list_holders()),
             missed_batches: self.topics.count_missed_batches(),
             member_limit: self.subgroups.member_limit(),
             path_wait: self.paths.find_end_of_break_wait().map(|end| end.since(self.now)),
@@ -167,14 +168,14 @@ impl<P: Peer> Node<P> {
             line_speed: self.line.speed(),
             has_line_grown: self.line.has_grown(),
             is_line_busy: self.line.is_busy(),
-            slowest_relay_speed: self.paths.find_slowest_relay_speed().map(|speed| u64::from(speed) * 1024),
+            slowest_relay_speed: census.slowest_relay_speed,
             is_client: self.ring_client.address().is_some(),
             obstructed_members: self.obstacles.count_members(),
             successor_addresses: self.ring.successors().iter().map(|successor| successor.address).collect(),
             relay_shortage: self.find_relay_shortage(),
-            people: self.config.circle.as_ref().map(|_| self.subgroups.people().count(self.fellow_members.clone())),
-            computers: self.config.circle.as_ref().map(|_| self.fellow_members.iter().filter(is_admitted).count()),
-            company: self.describe_company(),
+            people: self.config.circle.as_ref().map(|_| census.people),
+            computers: self.config.circle.as_ref().map(|_| census.computers),
+            company: census.company.clone(),
             allows_weak: self.allows_weak(),
             weak_posts: self.topics.count_weak_records(),
             exclusion: self.find_exclusion(),

@@ -1,5 +1,6 @@
 //! Read access to the paths of a peer.
 
+use super::first_relays::Draw;
 use super::own_paths::OwnPath;
 use super::{FirstRelays, Paths};
 use crate::context::Peer;
@@ -29,7 +30,20 @@ impl Status {
     }
 }
 
+/// Differs from an earlier one if a count or a list of members may have changed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Revision<P> {
+    updates: u64,
+    draw: Option<Draw>,
+    first_relays: Vec<P>,
+}
+
 impl<P: Peer> Paths<P> {
+    pub(crate) fn revision(&self) -> Revision<P> {
+        let first_relays = self.list_first_relays_in_use().collect();
+        Revision { updates: self.updates, draw: self.first_relays.last_draw(), first_relays }
+    }
+
     /// Returns the first relays. Applications save them for the next start.
     pub fn first_relays(&self) -> &FirstRelays<P> {
         &self.first_relays
@@ -100,11 +114,10 @@ impl<P: Peer> Paths<P> {
         self.own.in_use().filter_map(OwnPath::first_relay)
     }
 
-    /// Returns the number of people among whom this peer has drawn its first relay, or of the possible ones if these are fewer now.
+    /// Returns the number of people among whom this peer has drawn its first relay, or of the `possible` ones if these are fewer now.
     ///
     /// Its own user and the leader's do not count. Neither do people with slow lines, or those that it does not reach directly.
-    pub fn carriers(&self) -> usize {
-        let possible = self.count_pool();
+    pub(crate) fn count_carriers(&self, possible: usize) -> usize {
         self.first_relays.last_draw().map_or(possible, |draw| draw.people.min(possible))
     }
 

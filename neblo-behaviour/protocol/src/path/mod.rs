@@ -66,6 +66,7 @@ pub(crate) use detours::DetourMessage;
 use detours::Detours;
 use ends::Ends;
 pub use first_relays::FirstRelays;
+pub(crate) use inspection::Revision;
 pub use inspection::{odds_of_exposure, odds_of_exposure_to};
 pub use message::*;
 pub(crate) use one_shot::OneShotEvent;
@@ -234,6 +235,8 @@ pub struct Paths<P> {
     own_view: Option<Arc<View<P>>>,
     /// The subgroup that this peer leads.
     leads: Option<OverlayAddr>,
+    /// Counts the changes of the fields above, and of the members to avoid.
+    updates: u64,
     /// Number of the last repair or stream.
     last_number: u64,
 
@@ -313,6 +316,7 @@ impl<P: Peer> Paths<P> {
             streams: Streams::default(),
             delayed_breaks: DelayedBreaks::default(),
             detours: Detours::default(),
+            updates: 0,
             last_number: 0,
         }
     }
@@ -409,12 +413,14 @@ impl<P: Peer> Paths<P> {
         self.open.check(ctx, self.own_view.as_deref());
         self.check_relayed(ctx);
         self.check_speeds(ctx);
+        self.updates += 1;
         self.check_own(ctx);
     }
 
     /// Updates which nodes belong to one person.
     pub fn set_people(&mut self, people: People<P>) {
         self.people = people;
+        self.updates += 1;
     }
 
     /// Returns which nodes belong to one person.
@@ -438,6 +444,7 @@ impl<P: Peer> Paths<P> {
     pub fn set_contact(&mut self, me: &Contact<P>) -> bool {
         let mut reach = Reach::of(me);
         self.ip_versions.iter().for_each(|version| reach.add(*version));
+        self.updates += 1;
         std::mem::replace(&mut self.reach, reach) != reach
     }
 
@@ -449,6 +456,7 @@ impl<P: Peer> Paths<P> {
         if let Some(version) = new {
             self.ip_versions.push(version);
             self.reach.add(version);
+            self.updates += 1;
         }
     }
 
@@ -463,6 +471,7 @@ impl<P: Peer> Paths<P> {
         let has_changed = self.avoided.0 != peers;
         if has_changed {
             self.avoided = (peers, ctx.now);
+            self.updates += 1;
             self.leave_former_first_relay(ctx);
         }
         has_changed
@@ -476,6 +485,7 @@ impl<P: Peer> Paths<P> {
     /// Sets the members that paths and detours avoid, because an obstacle lies between them and this peer.
     pub(crate) fn set_obstructed(&mut self, members: BTreeSet<P>) {
         self.backed_off.obstructed = members;
+        self.updates += 1;
     }
 
     pub(crate) fn is_obstructed(&self, member: P) -> bool {

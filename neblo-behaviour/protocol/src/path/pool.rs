@@ -35,6 +35,7 @@ pub(crate) struct Routes<P> {
 impl<P: Peer> Paths<P> {
     pub(crate) fn set_routes(&mut self, routes: Routes<P>) {
         self.routes = routes;
+        self.updates += 1;
     }
 
     /// Returns the pool of first relays. Members count as direct until their check has failed.

@@ -108,6 +108,7 @@ impl<P: Peer> Paths<P> {
     /// Updates the speeds that fellow members have stated, in KiB a second. Call it before [`set_views`](Self::set_views).
     pub fn set_speeds(&mut self, stated: BTreeMap<P, u32>) {
         self.speeds.stated = stated;
+        self.updates += 1;
     }
 
     /// Returns the lowest speed that a possible relay states. The owner of a path does not know its middle relay.

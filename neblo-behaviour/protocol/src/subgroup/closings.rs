@@ -1,13 +1,19 @@
 //! Spreads the closings of a circle's codes, as `admission` spreads removals.
 
+use std::time::Duration;
+
 use super::admission::Admission;
-use super::{SubgroupCtx, SubgroupEvent, Subgroups};
+use super::{SubgroupCtx, SubgroupEvent, SubgroupTimer, Subgroups};
 use crate::circle::{Closing, ClosingList, ClosingMessage, ClosingRecord, CompareClosings, MAX_CLOSINGS_AT_ONCE};
 use crate::codec::List;
 use crate::context::{Contact, Peer};
 
 /// Most latecomers that a node remembers. One makes way for the next, and is refused again when it shows its pass.
 const MAX_LATECOMERS: usize = 256;
+/// Most members of a subgroup in which each passes a closing on to all others. Every join closes a code, and that costs the square.
+const MAX_FLOODED: usize = 10;
+/// Time after which the members of a larger subgroup compare their closings. Its leader may have withheld one.
+const COMPARE_AFTER: Duration = Duration::from_secs(30);
 
 fn send<P: Peer>(ctx: &mut SubgroupCtx<'_, P>, to: &Contact<P>, message: ClosingMessage) {
     ctx.out.emit(SubgroupEvent::SendClosing { to: to.clone(), message });
@@ -115,9 +121,23 @@ impl<P: Peer> Subgroups<P> {
         self.spread_closings(ctx, self.me, &vouched);
     }
 
-    fn spread_closings(&self, ctx: &mut SubgroupCtx<'_, P>, from: P, records: &[ClosingRecord]) {
-        for other in self.list_to_tell(from) {
+    /// Passes new closings on. In a large subgroup, only their signer and the leader tell the members on the list.
+    fn spread_closings(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, records: &[ClosingRecord]) {
+        let mut others = self.list_to_tell(from);
+        let large = self.home().filter(|home| home.list.members.len() > MAX_FLOODED);
+        if let Some(home) = large.filter(|_| from != self.me && !self.leads()) {
+            others.retain(|other| home.is_led_by(other.peer) || home.list.member(other.peer).is_none());
+            self.timers.start(ctx, COMPARE_AFTER, SubgroupTimer::CompareClosings);
+        }
+        for other in others {
             send_closings(ctx, &other, records);
+        }
+    }
+
+    pub(super) fn compare_closings_with_all(&self, ctx: &mut SubgroupCtx<'_, P>) {
+        let Some(circle) = &self.circle else { return };
+        for member in circle.heard.iter().filter(|member| self.admits(**member)) {
+            circle.compare_closings(ctx, *member);
         }
     }
 }

@@ -96,6 +96,8 @@ pub enum SubgroupTimer {
     ExpelStrangers,
     /// Give the circle's memory to the application.
     SaveCircle,
+    /// Compare the closings with all linked members.
+    CompareClosings,
     /// Conclude a poll, with the votes so far.
     ConcludePoll,
     /// Ask a friend for its vote.
@@ -323,6 +325,7 @@ impl<P: Peer> Subgroups<P> {
             SubgroupTimer::JudgeRival => self.judge_rival(ctx),
             SubgroupTimer::ExpelStrangers => self.expel_strangers(ctx),
             SubgroupTimer::SaveCircle => self.save_circle(ctx),
+            SubgroupTimer::CompareClosings => self.compare_closings_with_all(ctx),
             SubgroupTimer::ConcludePoll => self.conclude_poll(ctx),
             SubgroupTimer::AskFriend => self.ask_friend(ctx),
         }

@@ -81,14 +81,18 @@ impl<P: Peer> Subgroups<P> {
     }
 
     pub(super) fn candidates(&self) -> Vec<Contact<P>> {
+        self.list_candidates().cloned().collect()
+    }
+
+    fn list_candidates(&self) -> impl Iterator<Item = &Contact<P>> {
         let members = self.home().map(|home| home.list.members.as_slice()).unwrap_or_default();
         let may_lead = |member: &&Shared<Statement<P>>| !member.guest && self.admits(member.contact.peer);
-        members.iter().skip(1).filter(may_lead).map(|member| member.contact.clone()).collect()
+        members.iter().skip(1).filter(may_lead).map(|member| &member.contact)
     }
 
     /// Returns this peer's rank among the candidates, from 1.
     pub fn candidate_rank(&self) -> Option<usize> {
-        self.candidates().iter().position(|candidate| candidate.peer == self.me).map(|at| at + 1)
+        self.list_candidates().position(|candidate| candidate.peer == self.me).map(|at| at + 1)
     }
 
     /// Handles a lost leader. It gets a moment to return before this peer tries the candidates.

@@ -145,7 +145,9 @@ impl IncomingQueues {
             return Err(Failure::Closed);
         }
         if listeners.by_publication.contains_key(&publication) {
-            return Err(Failure::Invalid("this node serves that already"));
+            return Err(Failure::Invalid(
+                "this node has a listener for this publication already; close that one first",
+            ));
         }
         if listeners.by_publication.len() >= MAX_LISTENERS {
             return Err(Limit::Held { what: "listeners", max: MAX_LISTENERS }.into());

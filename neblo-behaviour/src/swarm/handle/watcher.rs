@@ -146,7 +146,7 @@ impl Watcher {
     }
 
     /// Returns the other members, whom a consent may name.
-    pub fn company(&self) -> Company {
+    pub fn company(&self) -> Arc<Company> {
         self.inspect_crowd(|crowd| crowd.company.clone())
     }
 

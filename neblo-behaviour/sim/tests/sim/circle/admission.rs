@@ -200,3 +200,31 @@ fn a_circle_comes_together_after_all_were_off() {
         friends.wait_until_together(&all, 30);
     }
 }
+
+#[test]
+fn a_closing_costs_a_large_circle_a_few_frames_for_each_member() {
+    const MEMBERS: u32 = 30;
+    let mut friends = Friends::gather(4_190, MEMBERS, Config::default());
+    let frames = Rc::<RefCell<u32>>::default();
+    let counted = frames.clone();
+    friends.sim.watch_frames(move |sent| *counted.borrow_mut() += u32::from(matches!(sent.frame, Frame::Closing(_))));
+    friends.close(0, 1);
+    friends.sim.run(Duration::from_secs(2));
+    assert!((0..MEMBERS).all(|peer| friends.knows_closing(peer, 1)));
+    assert!(*frames.borrow() <= 3 * MEMBERS, "{} frames", frames.borrow());
+}
+
+#[test]
+fn a_closing_reaches_a_member_of_a_large_circle_although_signer_and_leader_leave_it_out() {
+    for seed in seeds(4_191..4_195) {
+        let mut friends = Friends::gather(seed, 12, Config::default());
+        let leader = leader_of(&friends.sim, 0).unwrap();
+        let left_out = if leader == 5 { 6 } else { 5 };
+        friends.sim.filter_frames(move |sent| {
+            sent.to != left_out || ![0, leader].contains(&sent.from) || !matches!(sent.frame, Frame::Closing(_))
+        });
+        friends.close(0, 1);
+        friends.sim.run(Duration::from_secs(32));
+        assert!(friends.knows_closing(left_out, 1), "seed {seed}");
+    }
+}

@@ -132,6 +132,12 @@ impl Friends {
         assert!(matches!(self.sim.answers(by, token), [Answer::Ok]));
     }
 
+    /// Returns whether a member has heard that one of the founder's codes is closed.
+    fn knows_closing(&self, peer: u32, code: u32) -> bool {
+        let key = CodeKey::new(code_keys(code).identity()).unwrap();
+        self.describe(peer).codes.iter().any(|known| known.key == key && known.is_closed)
+    }
+
     fn describe(&self, peer: u32) -> CircleStatus {
         self.sim.node(peer).subgroups().describe_circle().unwrap()
     }
