@@ -21,6 +21,8 @@ use crate::{
 
 /// Shortest time between two reads of the status.
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
+/// The pause grows by so much with each member, because a read takes longer and changes come more often.
+const PAUSE_PER_MEMBER: Duration = Duration::from_millis(50);
 /// Seconds without paths before the node says so. Most paths are rebuilt sooner.
 const REPORT_LOSS_AFTER: u64 = 5;
 /// Seconds before the node explains that other nodes are missing.
@@ -58,7 +60,8 @@ pub(super) async fn report_readiness(service: Service, net: Arc<Net>, data: Arc<
             _ = watcher.changed() => {}
             () = clock.sleep_until(deadline.unwrap_or(looked_at)), if deadline.is_some() => {}
         }
-        clock.sleep_until(looked_at + LEAST_PAUSE).await;
+        let members = u32::try_from(watcher.get().members.len()).unwrap_or_default();
+        clock.sleep_until(looked_at + LEAST_PAUSE.max(PAUSE_PER_MEMBER * members)).await;
         looked_at = clock.now();
         let status = match service.report_status().await {
             Ok(status) => status,

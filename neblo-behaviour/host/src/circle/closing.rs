@@ -73,7 +73,7 @@ impl Host {
     /// Returns whether a closing lacks its time, and enough peers are connected to confirm one.
     pub(crate) fn can_date_closing_soon(&self) -> bool {
         let codes = self.membership().circle.map(|own| own.codes).unwrap_or_default();
-        self.peers().len() + 1 >= LEAST_CLOCKS && codes.iter().any(|code| code.has_undated_closing)
+        codes.iter().any(|code| code.has_undated_closing) && self.peers().len() + 1 >= LEAST_CLOCKS
     }
 
     /// Gives each undated closing the present time, once other members confirm that.

@@ -196,8 +196,8 @@ impl Host {
         let (own, status) = self.read_circle().await?;
         let details = self.handle().details().await.map_err(Error::Protocol)?;
         let is_founder = own.find_founder_key(self.identity()).is_some();
-        let is_overused =
-            |code: &circle::KnownCode| own.is_inviter(self.identity(), &code.inviter) && own.is_overused(code);
+        let inviters = own.list_inviters(self.identity());
+        let own_codes = status.codes.iter().filter(|code| inviters.contains(&code.inviter));
         Ok(CircleStatus {
             is_founder,
             people_here: status.people_here,
@@ -209,7 +209,7 @@ impl Host {
             needs_recovery_text: is_founder && !own.has_recovery_text,
             is_recovering: own.addresses_to_try.is_some() && status.nodes.is_empty(),
             has_moved: own.addresses.has_moved,
-            overused_codes: status.codes.iter().filter(|code| is_overused(code)).count(),
+            overused_codes: own_codes.filter(|code| own.is_overused(code)).count(),
             title: own.title,
         })
     }
@@ -237,9 +237,10 @@ impl Host {
         // A recovered founder has come through a code of the founder itself.
         let mut seen: BTreeSet<_> = chain.steps.iter().map(|step| step.code.clone()).collect();
         seen.extend(own.codes.iter().map(SavedCode::read_key));
+        let inviters = own.list_inviters(self.identity());
         let mut lost = Vec::new();
         for (key, inviter, people) in used.chain(pasted) {
-            if own.is_inviter(self.identity(), inviter) && seen.insert(key.clone()) {
+            if inviters.iter().any(|own| own == inviter) && seen.insert(key.clone()) {
                 let mut code = SavedCode::new(&key, self.clock().unix_seconds());
                 (code.people, code.is_recovered, code.is_founders) = (people, true, *inviter == *chain.founder);
                 lost.push(code);
@@ -352,10 +353,10 @@ impl Circle {
         has_too_many && !code.is_removed && (!code.is_closed || self.is_closed_automatically(&code.key))
     }
 
-    /// Returns whether this node has the key of `inviter`.
-    fn is_inviter(&self, identity: &Keypair, inviter: &[u8]) -> bool {
+    /// Lists the inviters whose keys this node has.
+    fn list_inviters(&self, identity: &Keypair) -> Vec<Vec<u8>> {
         let keys = [Some(identity.clone()), self.find_founder_key(identity)];
-        keys.into_iter().flatten().any(|key| key.public().encode_protobuf() == inviter)
+        keys.into_iter().flatten().map(|key| key.public().encode_protobuf()).collect()
     }
 }
 

@@ -46,6 +46,9 @@ impl AddressManager {
 }
 
 fn list_replaced_circuits(by_age: &[(ConnectionId, &Connection)]) -> Vec<Spare> {
+    if by_age.iter().all(|(_, connection)| !connection.is_circuit) {
+        return Vec::new();
+    }
     let mut direct_since = BTreeMap::new();
     let mut unlimited_since = BTreeMap::new();
     for (_, connection) in by_age {

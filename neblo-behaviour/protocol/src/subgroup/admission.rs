@@ -46,6 +46,8 @@ pub(super) struct Admission<P> {
     pub(super) polls: Polls<P>,
     /// Members that have sent something over their present link.
     pub(super) heard: BTreeSet<P>,
+    /// Those of them whose closings have just differed from this peer's.
+    pub(super) differing: BTreeSet<P>,
     asked: BTreeMap<P, Asked>,
     asks_for_friends: u8,
     pub(super) checks: Rates<crate::circle::Party<P>>,
@@ -67,6 +69,7 @@ impl<P: Peer> Subgroups<P> {
             roster: Roster::new(keys, self.me, circle),
             polls: Polls::default(),
             heard: BTreeSet::new(),
+            differing: BTreeSet::new(),
             asked: BTreeMap::new(),
             asks_for_friends: ASKED_FOR_FRIENDS,
             checks: Rates::new(CHECKS_PER_PERSON),

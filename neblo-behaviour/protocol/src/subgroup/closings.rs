@@ -10,10 +10,14 @@ use crate::context::{Contact, Peer};
 
 /// Most latecomers that a node remembers. One makes way for the next, and is refused again when it shows its pass.
 const MAX_LATECOMERS: usize = 256;
-/// Most members of a subgroup in which each passes a closing on to all others. Every join closes a code, and that costs the square.
+/// Most links over which a member floods closings. Every join closes a code, so a flood over all links would cost their square.
 const MAX_FLOODED: usize = 10;
-/// Time after which the members of a larger subgroup compare their closings. Its leader may have withheld one.
-const COMPARE_AFTER: Duration = Duration::from_secs(30);
+/// Time after which a member with more links compares its new closings with all. The leader may have withheld one.
+///
+/// Idle connections close sooner. Otherwise, a series of joins would keep all members connected to each other.
+const COMPARE_AFTER: Duration = Duration::from_secs(60);
+/// Time after which it asks those whose closings have differed. Usually, one was still on its way.
+const ASK_AFTER: Duration = Duration::from_secs(2);
 
 fn send<P: Peer>(ctx: &mut SubgroupCtx<'_, P>, to: &Contact<P>, message: ClosingMessage) {
     ctx.out.emit(SubgroupEvent::SendClosing { to: to.clone(), message });
@@ -31,6 +35,10 @@ impl<P: Peer> Admission<P> {
             self.latecomers.pop_first();
         }
         self.latecomers.insert(peer);
+    }
+
+    fn has_many_links(&self) -> bool {
+        self.heard.len() > MAX_FLOODED
     }
 
     /// Asks a member for its closings, if this node has any. Otherwise, the member asks.
@@ -69,7 +77,13 @@ impl<P: Peer> Subgroups<P> {
         match message {
             ClosingMessage::Compare(compare) => {
                 let digest = circle.roster.digest_closings();
-                if digest != compare.digest && circle.answers.take(ctx.now, party, 1) {
+                if digest == compare.digest {
+                    return;
+                }
+                if circle.has_many_links() && !compare.answer {
+                    circle.differing.insert(from);
+                    self.timers.start(ctx, ASK_AFTER, SubgroupTimer::AskForClosings);
+                } else if circle.answers.take(ctx.now, party, 1) {
                     send_closings(ctx, &to, &circle.roster.closings().cloned().collect::<Vec<_>>());
                     if !compare.answer {
                         send(ctx, &to, ClosingMessage::Compare(CompareClosings { digest, answer: true }));
@@ -121,16 +135,26 @@ impl<P: Peer> Subgroups<P> {
         self.spread_closings(ctx, self.me, &vouched);
     }
 
-    /// Passes new closings on. In a large subgroup, only their signer and the leader tell the members on the list.
+    /// Passes new closings on. With many links, only their signer and the leader tell the members on the list.
     fn spread_closings(&mut self, ctx: &mut SubgroupCtx<'_, P>, from: P, records: &[ClosingRecord]) {
         let mut others = self.list_to_tell(from);
-        let large = self.home().filter(|home| home.list.members.len() > MAX_FLOODED);
-        if let Some(home) = large.filter(|_| from != self.me && !self.leads()) {
+        let has_many_links = self.circle.as_ref().is_some_and(Admission::has_many_links);
+        let tells_all = !has_many_links || from == self.me || self.leads();
+        if !tells_all && let Some(home) = self.home() {
             others.retain(|other| home.is_led_by(other.peer) || home.list.member(other.peer).is_none());
             self.timers.start(ctx, COMPARE_AFTER, SubgroupTimer::CompareClosings);
         }
         for other in others {
             send_closings(ctx, &other, records);
+        }
+    }
+
+    /// Asks the members whose closings have differed. They send theirs only if these still do.
+    pub(super) fn ask_for_closings(&mut self, ctx: &mut SubgroupCtx<'_, P>) {
+        let Some(circle) = &mut self.circle else { return };
+        let digest = circle.roster.digest_closings();
+        for member in std::mem::take(&mut circle.differing).intersection(&circle.heard) {
+            send(ctx, &Contact::bare(*member), ClosingMessage::Compare(CompareClosings { digest, answer: true }));
         }
     }
 

@@ -98,6 +98,8 @@ pub enum SubgroupTimer {
     SaveCircle,
     /// Compare the closings with all linked members.
     CompareClosings,
+    /// Ask the members whose closings have differed for theirs.
+    AskForClosings,
     /// Conclude a poll, with the votes so far.
     ConcludePoll,
     /// Ask a friend for its vote.
@@ -326,6 +328,7 @@ impl<P: Peer> Subgroups<P> {
             SubgroupTimer::ExpelStrangers => self.expel_strangers(ctx),
             SubgroupTimer::SaveCircle => self.save_circle(ctx),
             SubgroupTimer::CompareClosings => self.compare_closings_with_all(ctx),
+            SubgroupTimer::AskForClosings => self.ask_for_closings(ctx),
             SubgroupTimer::ConcludePoll => self.conclude_poll(ctx),
             SubgroupTimer::AskFriend => self.ask_friend(ctx),
         }

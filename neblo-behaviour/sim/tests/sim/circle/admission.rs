@@ -217,14 +217,14 @@ fn a_closing_costs_a_large_circle_a_few_frames_for_each_member() {
 #[test]
 fn a_closing_reaches_a_member_of_a_large_circle_although_signer_and_leader_leave_it_out() {
     for seed in seeds(4_191..4_195) {
-        let mut friends = Friends::gather(seed, 12, Config::default());
+        let mut friends = Friends::gather(seed, 20, Config::default());
         let leader = leader_of(&friends.sim, 0).unwrap();
         let left_out = if leader == 5 { 6 } else { 5 };
         friends.sim.filter_frames(move |sent| {
             sent.to != left_out || ![0, leader].contains(&sent.from) || !matches!(sent.frame, Frame::Closing(_))
         });
         friends.close(0, 1);
-        friends.sim.run(Duration::from_secs(32));
+        friends.sim.run(Duration::from_secs(65));
         assert!(friends.knows_closing(left_out, 1), "seed {seed}");
     }
 }
