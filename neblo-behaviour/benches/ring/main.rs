@@ -20,7 +20,9 @@
 //! NEBLO's requests hide no sender here, as their peers' do not. The benchmark `store` of `neblo-testing` has the cost of hiding.
 //!
 //! The benchmark fails if a figure at 256 nodes is worse than its limit. It also fails if the hops at any size are more than 5 % off
-//! the simulator's mean.
+//! the simulator's mean, or if its puts are slower than Kademlia's. The limits of `request` apply to the memory transport.
+//!
+//! It needs two idle cores, and a release build.
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
 mod exchange;

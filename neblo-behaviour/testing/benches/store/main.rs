@@ -4,7 +4,10 @@
 //! cargo bench -p neblo-testing --bench store -- [--nodes 64,256] [--only reads|large|calm|churn|handover] [--sides direct,hidden,kad,kad3] [--seed 1]
 //! ```
 //!
-//! It fails if NEBLO misses a target. All sides run on the test kit's virtual time, over lines with a round trip of 0.1 s. `docs/measurements.md` has the method.
+//! All sides run on the test kit's virtual time, over lines with a round trip of 0.1 s. `docs/measurements.md` has the method.
+//!
+//! It fails if NEBLO misses a target. No large put may fail. Among up to 256 nodes, the median read without anonymity must take two round
+//! trips, and hiding may add four.
 
 mod handover;
 mod kad;
