@@ -224,7 +224,9 @@ fn a_closing_reaches_a_member_of_a_large_circle_although_signer_and_leader_leave
             sent.to != left_out || ![0, leader].contains(&sent.from) || !matches!(sent.frame, Frame::Closing(_))
         });
         friends.close(0, 1);
-        friends.sim.run(Duration::from_secs(65));
+        friends.sim.run(Duration::from_secs(5));
+        assert!(!friends.knows_closing(left_out, 1), "seed {seed}: the story needs a member that no flood reaches");
+        friends.sim.run(Duration::from_secs(60));
         assert!(friends.knows_closing(left_out, 1), "seed {seed}");
     }
 }
