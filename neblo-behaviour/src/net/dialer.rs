@@ -67,17 +67,18 @@ impl Dialer {
         let gate = CallerGate::start(&handle).await?;
         for _ in 0..MAX_GREETINGS {
             // The search waits for four people by itself, unless the user has agreed to fewer.
-            if gate.is_chosen() && clock.timeout(time_left(), gate.wait_until_open()).await.is_err() {
-                return Err(gate.find_reason().unwrap_or(Failure::TimedOut));
+            if gate.is_chosen() {
+                let waited = clock.timeout(time_left(), gate.wait_to_dial()).await;
+                waited.unwrap_or_else(|_| Err(gate.find_dial_failure().unwrap_or(Failure::TimedOut)))?;
             }
             let (mut stream, can_resume, hit) = self.search(&handle.clone().with_deadline(time_left())).await?;
             if !can_resume {
                 return Err(Failure::StreamRefused(Refusal::Protocol));
             }
             if gate.is_chosen()
-                && let Some(reason) = gate.find_reason()
+                && let Some(failure) = gate.find_dial_failure()
             {
-                return Err(reason);
+                return Err(failure);
             }
             let greeting = async {
                 self.greet(&mut stream, None).await?;

@@ -94,6 +94,24 @@ impl CallerGate {
         self.watcher.inspect_crowd(|crowd| self.policy.decide(crowd)).map(|(_, reason)| reason)
     }
 
+    /// Returns why a dial cannot begin. Enough people may be online, but behind an obstacle.
+    pub(super) fn find_dial_failure(&self) -> Option<Failure> {
+        let reason = self.find_reason()?;
+        Some(self.watcher.find_relay_shortage().unwrap_or(reason))
+    }
+
+    /// Waits until a dial can begin. It does not wait for an obstacle that will last.
+    pub(super) async fn wait_to_dial(&self) -> Result<(), Failure> {
+        let mut watcher = self.watcher.clone();
+        while let Some(failure) = self.find_dial_failure() {
+            if !failure.is_retryable() {
+                return Err(failure);
+            }
+            watcher.changed().await?;
+        }
+        Ok(())
+    }
+
     /// Returns false if the node has stopped before.
     pub(super) async fn wait_until_open(&self) -> bool {
         self.watcher.clone().wait_for(|_| self.find_reason().is_none()).await.is_ok()

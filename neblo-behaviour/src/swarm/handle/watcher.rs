@@ -159,6 +159,11 @@ impl Watcher {
         inspect(&self.facts.borrow().crowd)
     }
 
+    /// Returns [`TooFewRelays`](Failure::TooFewRelays), if obstacles keep the node from too many of those who are online.
+    pub(crate) fn find_relay_shortage(&self) -> Option<Failure> {
+        self.facts.borrow().missing.clone().filter(|missing| matches!(missing, Failure::TooFewRelays { .. }))
+    }
+
     /// Returns what the node still needs to offer and use services.
     pub(super) fn find_missing(&self) -> Option<Failure> {
         let facts = self.facts.borrow();
