@@ -240,7 +240,7 @@ fn the_golden_sealed_envelope_opens() {
     let (secret, mut rng) = ([5; 32], rand::rng());
     let (_, envelope) = frameless::envelopes().remove(0);
     let bytes = envelope.to_bytes();
-    if std::env::var_os(WRITE).is_some() {
+    if std::env::var_os(WRITE).is_some() && !names().contains(SEALED) {
         let mut plain = (bytes.len() as u32).to_be_bytes().to_vec();
         plain.extend(&bytes);
         plain.resize(SEALED_SIZES[0] - SEAL_OVERHEAD, 0);
