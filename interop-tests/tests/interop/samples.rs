@@ -236,8 +236,11 @@ pub(crate) fn written_as_cbor() -> Vec<(&'static str, Vec<u8>)> {
     let with_batch = cbor!({ 1 => peer, 2 => 259_200, 3 => 14_400, 4 => NOW }).unwrap();
     let range = cbor!({ 1 => id, 2 => bytes(9, 16) }).unwrap();
     let advert = cbor!({ 1 => hash, 2 => range, 3 => [id], 4 => true, 5 => true, 6 => [{ 1 => next }] }).unwrap();
+    // `/ip4/203.0.113.7/tcp/80/p2p-circuit`.
+    let address = Value::Bytes(vec![4, 203, 0, 113, 7, 6, 0, 80, 162, 2]);
     let frames = [
         ("flight-advert", cbor!([18, [0, advert]])),
+        ("flight-advert-of-client", cbor!([18, [0, { 1 => hash, 4 => true, 7 => [address] }]])),
         ("flight-flight", cbor!([18, [1, { 1 => 9, 2 => [bytes(10, 384)], 3 => sealed }]])),
         ("flight-reply", cbor!([18, [2, { 1 => 9, 2 => sealed }]])),
         ("flight-lost", cbor!([18, [3, { 1 => 9, 2 => true }]])),

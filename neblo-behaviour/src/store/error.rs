@@ -27,7 +27,8 @@ pub enum Error {
         winner: Vec<u8>,
     },
     /// Until the deadline, fewer than two nodes have run this store. One node cannot tell what the others have stored.
-    #[error("fewer than two nodes that run this store are online")]
+    /// [Clients](crate::swarm::Mode::Client) hold no values, so they do not count.
+    #[error("fewer than two nodes that run this store are online; only those count that others can dial")]
     Alone,
     /// The store has got no [backend](super::Builder::with_backend).
     #[error(

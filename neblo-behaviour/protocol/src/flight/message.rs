@@ -2,7 +2,7 @@
 
 use crate::address::AddrRange;
 use crate::codec::{Blob, List, choice, record};
-use crate::context::Contact;
+use crate::context::{Addresses, Contact};
 use crate::interface::MAX_PAYLOAD;
 
 /// Slots in each flight: two relays and the exit.
@@ -14,6 +14,8 @@ pub const CARGO_SIZES: [usize; 9] = [512, 1_024, 2_048, 4_096, 8_192, 16_384, 32
 const MAX_CARGO: usize = MAX_PAYLOAD + 1_024;
 /// Most peers that an [`Advert`] names.
 pub const MAX_LINKS: usize = 32;
+/// Most peers that it suggests to a client.
+pub const MAX_SUGGESTIONS: usize = 8;
 
 /// An [`Instruction`], sealed to one hop.
 pub type Slot = Blob<SLOT_SIZE>;
@@ -35,8 +37,10 @@ record! {
         4 => is_chosen: bool,
         /// Whether a program uses this ring. The receiver then chooses neighbours too.
         5 => is_awake: bool,
-        /// The sender's successors, for a client that has chosen it.
-        6 => successors: List<Contact<P>, 8>,
+        /// Further neighbours for a client that has chosen the sender: its successors, and then other clients.
+        6 => suggestions: List<Contact<P>, MAX_SUGGESTIONS>,
+        /// Where other clients reach the sender, if it is a client.
+        7 => addresses: Addresses,
     }
 }
 

@@ -12,10 +12,14 @@
 //! | a peer | in |
 //! |---|---|
 //! | learns the keys and links of its neighbours | `neighbours` |
+//! | lets its clients find each other | `introductions` |
+//! | waits before it dials an unreachable neighbour again | `back_offs` |
 //! | draws routes | `pool` |
 //! | sends, relays and answers flights | `forwarding`, `pending` |
 
+mod back_offs;
 mod forwarding;
+mod introductions;
 mod message;
 mod neighbours;
 mod pending;
@@ -24,6 +28,7 @@ mod pool;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use back_offs::BackOffs;
 pub use forwarding::{Caller, Expectation, Surroundings};
 pub use message::*;
 pub use neighbours::Position;
@@ -49,6 +54,9 @@ const SEEN_FOR: Duration = Duration::from_secs(13 * 3_600);
 /// Flights from one neighbour that a relay sends to peers that are no neighbours. Each may cost a dial.
 const DIALS_PER_NEIGHBOUR: Limit = Limit { per_second: 20, burst: 256 };
 
+/// Pause between two rounds of introductions.
+const INTRODUCE_EVERY: Duration = Duration::from_millis(400);
+
 /// Timers of flights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FlightTimer {
@@ -56,6 +64,10 @@ pub enum FlightTimer {
     Expire,
     /// Check whether the neighbours have stopped changing.
     Settle,
+    /// Choose a peer again that has not answered.
+    Retry,
+    /// Introduce further clients to each other.
+    Introduce,
 }
 
 /// Events of flights.
@@ -74,8 +86,8 @@ pub enum FlightEvent<P> {
     },
     /// An own flight has ended.
     Ended { caller: Caller, reply: Result<Vec<u8>, Failure> },
-    /// A neighbour has sent an advert. [`Flights::update`] takes it into account.
-    AdvertReceived,
+    /// A neighbour has sent an advert, or a pause is over. [`Flights::update`] takes that into account.
+    UpdateDue,
     /// Flights that wait may be able to leave now.
     NeighboursChanged,
     /// A neighbour takes a flight further.
@@ -87,6 +99,7 @@ pub enum FlightEvent<P> {
 /// The flights of one peer: its own, and those that it relays or unloads.
 pub struct Flights<P> {
     neighbours: Neighbours<P>,
+    back_offs: BackOffs<P>,
     pool: Pool<P>,
     pending: PendingFlights<P>,
     /// The slots that this node has opened.
@@ -98,6 +111,7 @@ pub struct Flights<P> {
     service_secret: Option<[u8; 32]>,
     is_expiry_armed: bool,
     is_settling: bool,
+    is_introducing: bool,
 }
 
 impl<P> std::fmt::Debug for Flights<P> {
@@ -119,6 +133,7 @@ impl<P: Peer> Flights<P> {
     pub fn new(carry_rate: u64) -> Self {
         Self {
             neighbours: Neighbours::default(),
+            back_offs: BackOffs::default(),
             pool: Pool::default(),
             pending: PendingFlights::default(),
             seen: Seen::new(MAX_SEEN, SEEN_FOR),
@@ -127,6 +142,7 @@ impl<P: Peer> Flights<P> {
             service_secret: None,
             is_expiry_armed: false,
             is_settling: false,
+            is_introducing: false,
         }
     }
 
@@ -141,7 +157,7 @@ impl<P: Peer> Flights<P> {
         match message {
             FlightMessage::Advert(advert) => {
                 self.neighbours.record_advert(ctx.now, from, advert);
-                ctx.out.emit(FlightEvent::AdvertReceived);
+                ctx.out.emit(FlightEvent::UpdateDue);
             }
             FlightMessage::Flight(flight) => self.on_flight(ctx, node, from, flight),
             FlightMessage::Reply(reply) => self.on_reply(ctx, from, reply.id, Ok(reply.cargo)),
@@ -160,6 +176,11 @@ impl<P: Peer> Flights<P> {
                 self.is_settling = false;
                 self.report_change(ctx);
             }
+            FlightTimer::Retry => ctx.out.emit(FlightEvent::UpdateDue),
+            FlightTimer::Introduce => {
+                self.is_introducing = false;
+                ctx.out.emit(FlightEvent::UpdateDue);
+            }
         }
     }
 
@@ -173,8 +194,13 @@ impl<P: Peer> Flights<P> {
     ) {
         let me = Member::new(ctx.me.peer, position.key, position.range, Vec::new());
         let listed_keys = std::mem::take(&mut position.listed_keys);
+        self.back_offs.retain(|peer| !linked.contains(&peer) && position.chosen.contains(&Contact::bare(peer)));
+        position.chosen.retain(|contact| !self.back_offs.is_paused(ctx.now, contact.peer));
         self.neighbours.update(ctx, position, linked);
         self.pool = Pool::new(me, &self.neighbours.list_members(), &listed_keys, people);
+        if self.neighbours.introductions.has_pending() && !std::mem::replace(&mut self.is_introducing, true) {
+            ctx.out.arm(INTRODUCE_EVERY, FlightTimer::Introduce);
+        }
         self.report_change(ctx);
     }
 
@@ -190,6 +216,15 @@ impl<P: Peer> Flights<P> {
         self.fail_flights_to(ctx, peer);
         self.pool.remove(peer);
         self.neighbours.remove(peer)
+    }
+
+    /// Stops choosing a peer for some time, because it has not answered this client.
+    pub fn back_off(&mut self, ctx: &mut FlightCtx<'_, P>, peer: P) {
+        if self.neighbours.is_chosen(peer) && !self.back_offs.is_paused(ctx.now, peer) {
+            let pause = self.back_offs.record(ctx.now, peer);
+            ctx.out.arm(pause, FlightTimer::Retry);
+            ctx.out.emit(FlightEvent::UpdateDue);
+        }
     }
 
     /// Records that the release of a linked peer has no flights.
@@ -232,9 +267,9 @@ impl<P: Peer> Flights<P> {
         self.neighbours.is_chosen(peer)
     }
 
-    /// Returns the successors that a member has named to this client.
-    pub fn find_successors(&self, member: P) -> &[Contact<P>] {
-        self.neighbours.find_successors(member)
+    /// Returns the peers that a member has suggested to this client.
+    pub fn find_suggestions(&self, member: P) -> &[Contact<P>] {
+        self.neighbours.find_suggestions(member)
     }
 
     /// Lists the peers to stay connected to, with their addresses if it knows them. A peer can appear twice.

@@ -1,20 +1,23 @@
 //! Chooses the peers that carry this node's flights, and exchanges adverts with them.
 //!
-//! A member chooses its successors, and a client its gateway with the successors of that. Whoever chooses a peer becomes its neighbour too.
+//! A member chooses its successors. A client chooses its gateway, and the peers that the gateway suggests. Whoever chooses a peer becomes
+//! its neighbour too. A gateway suggests its successors, and in a small ring also other clients.
 //!
 //! Those connections cost something, so a node chooses them only while it is *awake*. It wakes when its program uses the ring, or when an
 //! awake peer sends an advert. So the whole ring wakes, and nobody can tell whose program sends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use derive_where::derive_where;
 
+use super::introductions::Introductions;
 use super::pool::{Member, fingerprint};
-use super::{Advert, FlightCtx, FlightMessage};
+use super::{Advert, FlightCtx, FlightMessage, MAX_SUGGESTIONS};
 use crate::address::{AddrRange, OverlayAddr};
 use crate::codec::{List, to_bytes};
-use crate::context::{Contact, Peer, Time};
+use crate::context::{Addresses, Contact, Peer, Time};
 use crate::hashing::{finish, hasher};
 
 /// Most members, and most clients, that become neighbours by their own choice. As many members have a node among their successors.
@@ -31,6 +34,10 @@ pub struct Position<P> {
     pub range: Option<AddrRange>,
     /// Its successors.
     pub successors: Vec<Contact<P>>,
+    /// Where other clients reach it, if it is a client.
+    pub addresses: Addresses,
+    /// The peers to which only circuits lead, if it is a client. Their relay may be the member that reads a flight, and could match the times.
+    pub relayed: BTreeSet<P>,
     /// The peers that it wants as neighbours.
     pub chosen: Vec<Contact<P>>,
     /// The keys in its member lists. All members have the same ones.
@@ -48,6 +55,7 @@ struct SentAdvert {
 #[derive_where(Default)]
 pub(super) struct Neighbours<P> {
     pub(super) is_awake: bool,
+    pub(super) introductions: Introductions<P>,
     chosen: Vec<Contact<P>>,
     /// The peers whose adverts this node uses.
     used: Vec<P>,
@@ -104,7 +112,10 @@ impl<P: Peer> Neighbours<P> {
             self.changed_at = ctx.now;
         }
         self.chosen = position.chosen;
-        self.used = self.select(position.range.map(|range| range.to).unwrap_or_default());
+        self.used = self.select(position.range.map(|range| range.to).unwrap_or_default(), &position.relayed);
+        let suggests = self.is_awake && position.range.is_some();
+        let room = if suggests { MAX_SUGGESTIONS.saturating_sub(position.successors.len()) } else { 0 };
+        self.introductions.update(ctx.now, &self.list_clients(), room);
         let links = List::chop(self.list_used().map(|(peer, advert)| fingerprint(peer, &advert.key)).collect());
         let chosen = self.chosen.iter().map(|contact| contact.peer);
         let mut peers: BTreeSet<P> = chosen.chain(self.received.keys().chain(self.sent.keys()).copied()).collect();
@@ -112,14 +123,15 @@ impl<P: Peer> Neighbours<P> {
         for peer in peers {
             let theirs = self.received.get(&peer).filter(|advert| advert.is_chosen);
             let has_chosen_this_node = theirs.is_some();
-            let needs_successors = self.is_awake && theirs.is_some_and(|advert| advert.range.is_none());
+            let needs_suggestions = suggests && theirs.is_some_and(|advert| advert.range.is_none());
             let advert = Advert {
                 key: position.key,
                 range: position.range,
                 links: links.clone(),
                 is_chosen: self.is_chosen(peer),
                 is_awake: self.is_awake,
-                successors: if needs_successors { List::chop(position.successors.clone()) } else { List::default() },
+                suggestions: if needs_suggestions { self.suggest(peer, &position.successors) } else { List::default() },
+                addresses: position.addresses.clone(),
             };
             let hash = finish(hasher!("neblo 1 advert").update(&to_bytes(&advert)));
             let sent = SentAdvert { hash, is_chosen: advert.is_chosen };
@@ -134,12 +146,13 @@ impl<P: Peer> Neighbours<P> {
     }
 
     /// Picks the peers whose adverts this node uses: the chosen ones, the nearest members before it, and some clients.
-    fn select(&self, address: OverlayAddr) -> Vec<P> {
+    fn select(&self, address: OverlayAddr, relayed: &BTreeSet<P>) -> Vec<P> {
         let mut used = Vec::new();
         let mut members = Vec::new();
         let mut clients = Vec::new();
         for (peer, advert) in &self.received {
             match advert.range {
+                None if relayed.contains(peer) => {}
                 _ if self.is_chosen(*peer) => used.push(*peer),
                 _ if !advert.is_chosen => {}
                 Some(range) => members.push((range.to.distance_to(address), *peer)),
@@ -150,6 +163,19 @@ impl<P: Peer> Neighbours<P> {
         used.extend(members.into_iter().take(MAX_CHOOSERS).map(|(_, peer)| peer));
         used.extend(clients.into_iter().take(MAX_CHOOSERS));
         used
+    }
+
+    /// Lists the clients that have chosen this node, in the order of their ids.
+    fn list_clients(&self) -> Vec<Contact<P>> {
+        let clients = self.received.iter().filter(|(_, advert)| advert.is_chosen && advert.range.is_none());
+        clients
+            .map(|(peer, advert)| Contact { peer: *peer, addresses: Some(Arc::new(advert.addresses.clone())) })
+            .collect()
+    }
+
+    /// Returns the further neighbours for a client of this member.
+    fn suggest(&self, client: P, successors: &[Contact<P>]) -> List<Contact<P>, MAX_SUGGESTIONS> {
+        List::chop([successors, self.introductions.find(client)].concat())
     }
 
     fn list_used(&self) -> impl Iterator<Item = (P, &Advert<P>)> {
@@ -175,9 +201,9 @@ impl<P: Peer> Neighbours<P> {
         self.outdated.iter().copied()
     }
 
-    /// Returns the successors that a member has named to this client.
-    pub(super) fn find_successors(&self, member: P) -> &[Contact<P>] {
-        self.received.get(&member).map_or(&[][..], |advert| advert.successors.as_slice())
+    /// Returns the peers that a member has suggested to this client.
+    pub(super) fn find_suggestions(&self, member: P) -> &[Contact<P>] {
+        self.received.get(&member).map_or(&[][..], |advert| advert.suggestions.as_slice())
     }
 
     /// Returns whether a chosen peer has yet to say that it is awake.

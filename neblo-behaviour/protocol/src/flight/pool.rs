@@ -12,6 +12,8 @@
 //!
 //! A relay that also owns the address could match the flight with the message by their times. So the relays are no owners, as far as
 //! there are other members. The first relay has priority, because only it sees the sender.
+//!
+//! A client may have so few neighbours that most of what it passes on is its own. So the last relay has a range, if that costs no owner.
 
 use std::iter::once;
 
@@ -82,11 +84,18 @@ pub struct Routes<P> {
     pub exits: Vec<Hop<P>>,
 }
 
-/// Two relays, and how many owners they are. The first relay counts twice.
+/// What two relays can give away. The worst comes first.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Risk {
+    is_first_reader: bool,
+    is_last_reader: bool,
+    is_last_client: bool,
+}
+
+/// The two relays of a route.
 struct Pair<'a, P> {
     first: &'a Member<P>,
     last: &'a Member<P>,
-    risk: u8,
 }
 
 impl<P: Peer> Pair<'_, P> {
@@ -115,7 +124,11 @@ impl<P: Peer> Pool<P> {
             let is_listed = listed_keys.contains(&(member.peer, member.key));
             is_witnessed(me.peer, member, neighbours, people, if is_listed { WITNESSES_OF_LISTED } else { WITNESSES })
         });
-        let witnessed: Vec<_> = witnessed.cloned().collect();
+        let mut witnessed: Vec<_> = witnessed.cloned().collect();
+        let range_holders = witnessed.iter().filter(|member| member.range.is_some()).map(|member| member.peer);
+        if me.range.is_none() && people.count(range_holders) == 1 {
+            witnessed.retain(|member| member.range.is_some() || has_third_client(&me, member, neighbours, people));
+        }
         me.links = witnessed.iter().map(|member| member.fingerprint).collect();
         Self { members: once(me).chain(witnessed).collect() }
     }
@@ -128,10 +141,10 @@ impl<P: Peer> Pool<P> {
         self.members.iter().map(|member| member.peer)
     }
 
-    /// Returns whether any route exists. Clients that all depend on one member have none.
+    /// Returns whether any route exists. Clients of a single member have none, unless they are linked.
     pub(super) fn has_route(&self, people: &People<P>) -> bool {
         let members = &self.members;
-        let mut pairs = members.iter().flat_map(|first| members.iter().map(move |last| Pair { first, last, risk: 0 }));
+        let mut pairs = members.iter().flat_map(|first| members.iter().map(move |last| Pair { first, last }));
         pairs.any(|pair| pair.is_linked(people) && members.iter().any(|exit| is_exit_for(&pair, exit, people)))
     }
 
@@ -154,7 +167,7 @@ impl<P: Peer> Pool<P> {
     /// Anybody may read what that exit gets. So each new first relay would be one more who can name a regular sender.
     pub(super) fn pick_lasting_relays(&self, people: &People<P>, seed: &[u8; 32]) -> Option<Vec<Hop<P>>> {
         let (firsts, lasts) = (self.rank(people, seed, 0), self.rank(people, seed, 1));
-        let mut pairs = firsts.iter().flat_map(|first| lasts.iter().map(move |last| Pair { first, last, risk: 0 }));
+        let mut pairs = firsts.iter().flat_map(|first| lasts.iter().map(move |last| Pair { first, last }));
         let pair = pairs.find(|pair| pair.is_linked(people))?;
         Some(self.list_relays(&pair))
     }
@@ -175,7 +188,7 @@ impl<P: Peer> Pool<P> {
         members
     }
 
-    /// Draws two linked relays that `fits` accepts, with the fewest `readers` among them.
+    /// Draws two linked relays that `fits` accepts, with the least risk. The `readers` see the message.
     fn draw_pair(
         &self,
         rng: &mut dyn Rng,
@@ -185,21 +198,26 @@ impl<P: Peer> Pool<P> {
     ) -> Option<Pair<'_, P>> {
         let is_reader = |member: &Member<P>| readers.iter().any(|reader| people.is_same(*reader, member.peer));
         let firsts = self.shuffle(rng, people);
-        let mut best: Option<Pair<'_, P>> = None;
+        let mut best: Option<(Risk, Pair<'_, P>)> = None;
         for last in self.shuffle(rng, people) {
             for first in firsts.iter().copied() {
-                let pair = Pair { first, last, risk: 2 * u8::from(is_reader(first)) + u8::from(is_reader(last)) };
-                let is_better = best.as_ref().is_none_or(|best| pair.risk < best.risk);
+                let pair = Pair { first, last };
+                let risk = Risk {
+                    is_first_reader: is_reader(first),
+                    is_last_reader: is_reader(last),
+                    is_last_client: last.range.is_none(),
+                };
+                let is_better = best.as_ref().is_none_or(|(least, _)| risk < *least);
                 if !is_better || !pair.is_linked(people) || !fits(&pair) {
                     continue;
                 }
-                if pair.risk == 0 {
+                if risk == Risk::default() {
                     return Some(pair);
                 }
-                best = Some(pair);
+                best = Some((risk, pair));
             }
         }
-        best
+        best.map(|(_, pair)| pair)
     }
 
     /// Lists the relays that come after this node.
@@ -230,7 +248,18 @@ fn is_exit_for<P: Peer>(pair: &Pair<'_, P>, exit: &Member<P>, people: &People<P>
     is_third_person && exit.range.is_some() && pair.last.is_linked_to(exit)
 }
 
-/// Returns whether enough other people have shown a member's key. If fewer can, all of them must. Clients cannot reach each other.
+/// Returns whether two clients are linked to each other and to a third person's client.
+///
+/// The only member reads all that they pass on. Three such clients all draw each other, so that member always has three suspects.
+fn has_third_client<P: Peer>(me: &Member<P>, other: &Member<P>, neighbours: &[Member<P>], people: &People<P>) -> bool {
+    let mut clients = neighbours.iter().filter(|third| third.range.is_none());
+    clients.any(|third| {
+        let is_linked = third.is_linked_to(me) && third.is_linked_to(other) && other.is_linked_to(third);
+        is_linked && other.is_linked_to(me) && people.count([me.peer, other.peer, third.peer]) == 3
+    })
+}
+
+/// Returns whether enough other people have shown a member's key. If fewer can, all of them must. Two clients may never reach each other.
 fn is_witnessed<P: Peer>(
     me: P,
     member: &Member<P>,
@@ -240,7 +269,8 @@ fn is_witnessed<P: Peer>(
 ) -> bool {
     let others = neighbours.iter().filter(|other| !people.is_same(other.peer, member.peer));
     let others = others.filter(|other| !people.is_same(other.peer, me));
-    let possible = people.count(others.clone().filter(|other| other.range.is_some()).map(|other| other.peer));
+    let reaching = others.clone().filter(|other| other.range.is_some() || member.range.is_some());
+    let possible = people.count(reaching.map(|other| other.peer));
     let witnesses = people.count(others.filter(|other| other.is_linked_to(member)).map(|other| other.peer));
     witnesses >= possible.min(needed)
 }

@@ -38,6 +38,7 @@ impl<P: Peer> Node<P> {
             Input::Route { peer, is_direct } => {
                 part!(self, step, keyless | ctx | self.connectivity.on_connection(ctx, peer, is_direct));
                 self.obstacles.review_soon();
+                self.update_client_flights_soon(step);
             }
             Input::KeepAlive { peer, has_keep_alive } => {
                 part!(self, step, keyless | ctx | self.links.record_keep_alive(ctx, peer, has_keep_alive));
@@ -174,6 +175,7 @@ impl<P: Peer> Node<P> {
         part!(self, step, |ctx| self.subgroups.on_addresses(ctx));
         self.mechanism.on_addresses(self, step);
         self.emit_exit_contact(step);
+        self.update_client_flights_soon(step);
         // This machine may be back on a network.
         self.upkeep.search_soon();
         // The members of a small ring learn the addresses in the next rounds.

@@ -2,12 +2,13 @@
 //!
 //! A program can also call the service of an exit that it has chosen, and run such a service.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Node, ReplyTo, Step, Timer, arm, check_port, part};
 use crate::client::AnonymitySet;
-use crate::codec::from_bytes;
-use crate::context::{Contact, Peer};
+use crate::codec::{Blob, List, from_bytes};
+use crate::context::{Addresses, Contact, Peer};
 use crate::flight::{Caller, Expectation, FlightEvent, FlightMessage, Hop, Position, Surroundings};
 use crate::interface::{Answer, Event, ExitCall, Failure, Token};
 use crate::messaging::{Departure, MessagingMessage, OutgoingRequest, Payload};
@@ -88,15 +89,33 @@ impl<P: Peer> Node<P> {
             return;
         }
         let successors: Vec<_> = self.ring.successors().iter().map(|member| member.contact.clone()).collect();
+        let is_client = self.ring_client.gateway().is_some();
         let position = Position {
             key: self.sealing.public,
             range: self.ring.range().map(|(range, _)| range),
+            addresses: if is_client { self.list_stated_addresses() } else { Addresses::default() },
+            relayed: if is_client { self.list_relayed_peers() } else { BTreeSet::new() },
             chosen: self.choose_neighbours(&successors),
             successors,
             listed_keys: self.list_member_keys(),
         };
         let people = self.subgroups.people();
         part!(self, step, |ctx| self.flights.update(ctx, position, &self.linked_peers, &people));
+    }
+
+    fn list_stated_addresses(&self) -> Addresses {
+        List::chop(stated_addresses(&self.me).filter_map(|address| Blob::new(address.to_vec())).collect())
+    }
+
+    fn list_relayed_peers(&self) -> BTreeSet<P> {
+        self.linked_peers.iter().copied().filter(|peer| !self.connectivity.is_connected_directly(*peer)).collect()
+    }
+
+    /// Lets a client tell its neighbours that its addresses or connections have changed.
+    pub(super) fn update_client_flights_soon(&mut self, step: &mut Step<'_, P>) {
+        if self.ring_client.gateway().is_some() {
+            self.refresh_soon(step);
+        }
     }
 
     /// Lists the keys in this node's member lists. A leader's key counts only once others have shown it.
@@ -113,9 +132,9 @@ impl<P: Peer> Node<P> {
     /// Picks the peers that this node wants as neighbours. A client hears from its gateway when the ring wakes.
     fn choose_neighbours(&self, successors: &[Contact<P>]) -> Vec<Contact<P>> {
         let gateway = self.ring_client.gateway();
-        let members = gateway.map_or(successors, |gateway| self.flights.find_successors(gateway.peer));
-        let members = members.iter().filter(|member| self.flights.is_awake() && !self.is_skipped(member.peer));
-        gateway.into_iter().chain(members).filter(|member| member.peer != self.me.peer).cloned().collect()
+        let peers = gateway.map_or(successors, |gateway| self.flights.find_suggestions(gateway.peer));
+        let peers = peers.iter().filter(|contact| self.flights.is_awake() && !self.is_skipped(contact.peer));
+        gateway.into_iter().chain(peers).filter(|contact| contact.peer != self.me.peer).cloned().collect()
     }
 
     /// Lets the waiting messages leave in a moment, if they can.
@@ -209,12 +228,24 @@ impl<P: Peer> Node<P> {
         let outdated: Vec<P> = self.flights.list_outdated().filter(|peer| self.flights.is_chosen(*peer)).collect();
         let has_outdated_gateway = self.ring_client.gateway().is_some_and(|gateway| outdated.contains(&gateway.peer));
         if members + outdated.len() < AnonymitySet::LEAST && !has_outdated_gateway {
-            return self.find_relay_shortage().unwrap_or(Failure::TooWeak { members });
+            let shortage = self.find_relay_shortage().or_else(|| self.find_neighbour_shortage(members));
+            return shortage.unwrap_or(Failure::TooWeak { members });
         }
         for peer in outdated {
             Self::emit(step, Event::MustUpgrade(peer));
         }
         Failure::OutdatedPeers
+    }
+
+    /// Returns the failure of a client's flights, if enough people are online but obstacles leave it only these `members`.
+    fn find_neighbour_shortage(&self, members: usize) -> Option<Failure> {
+        let gateway = self.ring_client.gateway()?.peer;
+        let suggested = self.flights.find_suggestions(gateway).iter().map(|contact| contact.peer);
+        let obstacle = suggested.clone().filter_map(|peer| self.find_obstacle(peer)).min()?;
+        if self.subgroups.people().count(suggested.chain([gateway, self.me.peer])) < AnonymitySet::LEAST {
+            return None;
+        }
+        Some(Failure::TooFewRelays { relays: members.saturating_sub(1), obstacle })
     }
 
     pub(super) fn on_flight_message(&mut self, step: &mut Step<'_, P>, from: P, message: FlightMessage<P>) {
@@ -253,7 +284,7 @@ impl<P: Peer> Node<P> {
                 part!(self, step, keyless | ctx | self.messaging.on_flight_ended(ctx, id, reply));
                 self.depart_soon(step);
             }
-            FlightEvent::AdvertReceived => self.refresh_soon(step),
+            FlightEvent::UpdateDue => self.refresh_soon(step),
             FlightEvent::NeighboursChanged => self.depart_soon(step),
             FlightEvent::Forwarded(peer) => part!(self, step, keyless | ctx | self.links.on_forwarded(ctx, peer)),
             FlightEvent::Dropped => self.count("flights refused"),

@@ -83,6 +83,9 @@ impl<P: Peer> Node<P> {
         }
         if matches!(end, LinkEnd::Dead | LinkEnd::DialFailed(_)) {
             self.set_witness_reachable(step, peer, false);
+            if self.ring_client.gateway().is_some() {
+                part!(self, step, |ctx| self.flights.back_off(ctx, peer));
+            }
         }
         if is_held || end != LinkEnd::Closed {
             self.refresh_soon(step);

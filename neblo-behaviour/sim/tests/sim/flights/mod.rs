@@ -1,5 +1,6 @@
 //! Hidden messages enter the ring at the exit of a flight.
 
+mod clients;
 mod limits;
 mod roles;
 

@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 
 use neblo_protocol::messaging::placement;
 
+use super::clients::add_client;
 use super::*;
+use crate::relayed::CIRCUIT;
 
 const CALLS: usize = 4_000;
-/// Up to this size, readers tell all members apart. In a larger ring, they go by distances, which the draw treats alike.
+/// Up to this size, and beside clients, readers tell all members apart. In a larger ring, they go by distances, which the draw treats alike.
 const SMALL_RING: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +22,7 @@ enum Role {
     Owner,
     /// It has one of the roles above, and leads the subgroup.
     Leader,
-    /// It has one of those roles, and is a client's gateway.
+    /// It has one of those roles, and is the last client's gateway.
     Gateway,
 }
 
@@ -56,7 +58,22 @@ struct Odds {
 
 impl Ring {
     fn start(servers: usize, has_subgroups: bool) -> Self {
-        let mut sim = start_network_with(servers as u64, servers, Config::default().with_subgroups(has_subgroups));
+        Self::start_with(servers as u64, servers, has_subgroups)
+    }
+
+    /// Starts a ring without a small range. Its owner would read too few calls for a sample.
+    fn start_even(servers: usize) -> Self {
+        (0..).map(|seed| Self::start_with(seed, servers, true)).find(Self::is_even).unwrap()
+    }
+
+    fn is_even(&self) -> bool {
+        let least = u128::MAX / 2 / self.order.len() as u128;
+        let mut ranges = self.order.iter().filter_map(|host| self.sim.node(*host).ring().range());
+        ranges.all(|(range, _)| range.after.distance_to(range.to).wrapping_sub(1) >= least)
+    }
+
+    fn start_with(seed: u64, servers: usize, has_subgroups: bool) -> Self {
+        let mut sim = start_network_with(seed, servers, Config::default().with_subgroups(has_subgroups));
         assert!(sim.run_until(Duration::from_secs(120), is_ideal));
         for host in sim.living() {
             set_handler(&mut sim, host, HandlerKind::RequestReceiver, true);
@@ -69,22 +86,27 @@ impl Ring {
         Self { leader: leaders(&sim).first().copied(), gateway: None, order, sim }
     }
 
-    fn add_client(mut self) -> Self {
-        let client = self.sim.add(Config::default());
-        self.sim.command(client, |_| Command::SetClientMode { is_client: true });
-        self.sim.command(client, |token| Command::Subscribe { token, known: vec![contact(0)] });
+    fn add_clients(mut self, count: usize, address: Option<&[u8]>) -> Self {
+        for _ in 0..count {
+            let client = add_client(&mut self.sim, Config::default(), address);
+            self.sim.run(2 * SETTLING);
+            let address = self.sim.node(client).find_joined_address().unwrap();
+            assert_eq!(self.sim.node(client).address(), None);
+            self.gateway = Some(find_owner(&self.sim, address));
+            self.order.push(client);
+        }
         self.sim.run(2 * SETTLING);
-        let address = self.sim.node(client).find_joined_address().unwrap();
-        assert_eq!(self.sim.node(client).address(), None);
-        self.gateway = Some(find_owner(&self.sim, address));
-        self.order.push(client);
         self
+    }
+
+    fn tells_members_apart(&self) -> bool {
+        self.order.len() <= SMALL_RING || self.gateway.is_some()
     }
 
     /// Names a host as the reader sees it.
     fn describe(&self, reader: u32, host: u32) -> usize {
         let find = |host| self.order.iter().position(|other| *other == host).unwrap();
-        let origin = if self.order.len() <= SMALL_RING { 0 } else { find(reader) };
+        let origin = if self.tells_members_apart() { 0 } else { find(reader) };
         (find(host) + self.order.len() - origin) % self.order.len()
     }
 
@@ -106,7 +128,7 @@ impl Ring {
             (Role::Gateway, self.gateway == Some(reader)),
         ];
         let arrivals = hops.iter().filter(|hop| hop.to == reader);
-        let known_owners = owners.iter().filter(|_| self.order.len() <= SMALL_RING);
+        let known_owners = owners.iter().filter(|_| self.tells_members_apart());
         let sight = Sight {
             reader: self.describe(reader, reader),
             arrivals: arrivals.map(|hop| (self.describe(reader, hop.from), hop.flight.is_some())).collect(),
@@ -193,9 +215,33 @@ fn a_ring_without_subgroups_hides_as_well() {
 #[test]
 fn a_gateway_guesses_no_better_than_blindly() {
     for servers in [3, 4] {
-        let odds = Ring::start(servers, true).add_client().measure(1);
+        let odds = Ring::start(servers, true).add_clients(1, None).measure(1);
         assert!(odds.by_role.contains_key(&Role::Gateway));
         check(&format!("{servers} servers and a client"), &odds, 1.0 / servers as f64);
+    }
+}
+
+#[test]
+fn beside_clients_that_reach_each_other_a_reader_guesses_no_better_than_blindly() {
+    for (servers, clients) in [(1, 3), (1, 4), (1, 12), (2, 2), (2, 3), (3, 10)] {
+        let mut ring = Ring::start_even(servers).add_clients(clients, Some(&CIRCUIT));
+        for copies in [1, 3] {
+            let name = format!("{servers} servers, {clients} linked clients, {copies} copies");
+            check(&name, &ring.measure(copies), 1.0 / (servers + clients - 1) as f64);
+        }
+    }
+}
+
+#[test]
+fn beside_clients_that_reach_only_servers_a_reader_guesses_blindly_unless_all_servers_read() {
+    for (servers, clients) in [(2, 3), (2, 10), (3, 2), (3, 10), (4, 10)] {
+        let mut ring = Ring::start_even(servers).add_clients(clients, None);
+        for copies in [1, 3] {
+            let name = format!("{servers} servers, {clients} clients, {copies} copies");
+            let blind = 1.0 / (servers + clients - 1) as f64;
+            let can_all_read = usize::from(copies) >= servers;
+            check(&name, &ring.measure(copies), if can_all_read { 0.5 } else { blind });
+        }
     }
 }
 

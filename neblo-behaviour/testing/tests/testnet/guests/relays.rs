@@ -1,7 +1,9 @@
 //! Homes that reach each other only through a relay of libp2p.
 
 use libp2p::relay;
-use neblo_behaviour::swarm::Obstacle;
+use neblo_behaviour::Failure;
+use neblo_behaviour::net::Pause;
+use neblo_behaviour::swarm::{Mode, Obstacle};
 
 use super::*;
 
@@ -40,6 +42,13 @@ fn a_relay_with_limits_is_spared_and_calls_say_so_at_once() {
             assert!(failure.to_string().contains("circuits with limits") && !failure.is_retryable(), "{failure}");
             assert_eq!(net.elapsed(), began);
         }
+        let open = all[0].handle().without_anonymity().listen("open").await.unwrap();
+        let began = net.elapsed();
+        let called = all[1].handle().with_dial_pause(Pause::NewCallers).dial(open.address()).await;
+        assert!(matches!(called, Err(Failure::TooFewRelays { .. })), "{called:?}");
+        assert_eq!(net.elapsed(), began);
+        let asked = all[1].handle().with_deadline(5 * SECOND).ask("anything", PORT, "hello").await;
+        assert!(matches!(asked, Err(Failure::TooFewRelays { .. })), "{asked:?}");
         expect_answers_with(&all, true).await;
         net.wait_until(async || all[0].with_seen(|seen| seen.open_circuits) == 0).await;
         net.advance(20 * MINUTE).await;
@@ -63,6 +72,19 @@ fn a_circuit_is_closed_once_a_direct_connection_stands() {
         expect_calls(&all).await;
         assert!(net.wait_until(async || all[0].with_seen(|seen| seen.open_circuits) == 0).await < 5 * SECOND);
         assert!(all[0].with_seen(|seen| seen.relayed_circuits > 0 && seen.denied_circuits == 0));
+    });
+}
+
+#[test]
+fn homes_that_reach_each_other_hide_their_questions_from_the_only_server() {
+    run(async |net| {
+        let all = start_homes_with(&net, relay::Config::default(), |home| {
+            home.with_swarm(|swarm| swarm.listen_on(home.machine.address())).unwrap();
+            home.with_neblo(|neblo| neblo.set_mode(Some(Mode::Client)));
+        })
+        .await;
+        assert_eq!(measure_cover(&all[..1]), 1_000);
+        expect_answers(&all).await;
     });
 }
 
