@@ -54,7 +54,7 @@ const SEEN_FOR: Duration = Duration::from_secs(13 * 3_600);
 /// Flights from one neighbour that a relay sends to peers that are no neighbours. Each may cost a dial.
 const DIALS_PER_NEIGHBOUR: Limit = Limit { per_second: 20, burst: 256 };
 
-/// Pause between two rounds of introductions.
+/// Pause between two rounds of introductions. Their pace allows one more by then.
 const INTRODUCE_EVERY: Duration = Duration::from_millis(400);
 
 /// Timers of flights.
