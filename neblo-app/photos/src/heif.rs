@@ -11,7 +11,6 @@ use heic_rs::{
 };
 use image::{GenericImageView, RgbImage, imageops, metadata::Orientation};
 use moxcms::ColorProfile;
-use scuffle_h265::SpsNALUnit;
 
 use crate::{Decoded, blend_with_white};
 
@@ -107,8 +106,8 @@ fn decode_tile(context: &Context, item: u32, nclx: Option<Nclx>, max_memory: u64
             hevc::probe(&sets).ok().filter(|it| u64::from(it.width) * u64::from(it.height) <= max_pixels)?;
             let frame = hevc::decode_still(&sets, &config.split_nals(&data).ok()?).ok()?;
             // A plane of transparency always has the full range.
-            let coding = read_hevc_coding(&sets).filter(|_| frame.chroma != ChromaFormat::Monochrome);
-            (frame, coding.unwrap_or(USUAL_CODING))
+            let signal = hevc::video_signal(&sets).ok()?.filter(|_| frame.chroma != ChromaFormat::Monochrome);
+            (frame, signal.map(Nclx::from).map_or(USUAL_CODING, |it| (it.matrix, it.range)))
         }
         #[cfg(not(any(target_arch = "arm", target_arch = "riscv32", target_arch = "riscv64")))]
         None if &context.meta.item(item)?.item_type == b"av01" => av1::decode(data.into_owned(), max_pixels)?,
@@ -122,14 +121,4 @@ fn decode_tile(context: &Context, item: u32, nclx: Option<Nclx>, max_memory: u64
     let nclx = Nclx { matrix, range, ..Nclx::default() };
     let image = heic_rs::color::convert(&frame, None, nclx, PixelLayout::Rgb8, max_pixels, None).ok()?;
     RgbImage::from_raw(image.width, image.height, image.data)
-}
-
-/// Reads the coding that a stream of HEVC states in its sequence parameters.
-fn read_hevc_coding(parameter_sets: &[&[u8]]) -> Option<Coding> {
-    let sequence = parameter_sets.iter().find_map(|set| SpsNALUnit::parse(*set).ok())?;
-    let signal = sequence.rbsp.vui_parameters?.video_signal_type;
-    Some((
-        MatrixCoefficients::from_code(signal.matrix_coeffs.into()),
-        if signal.video_full_range_flag { Range::Full } else { Range::Limited },
-    ))
 }
