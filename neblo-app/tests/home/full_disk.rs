@@ -1,6 +1,7 @@
 //! Tests downloads to a disk that is full or read-only.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -27,6 +28,14 @@ impl SmallDisk {
         assert!(mounted.success());
         Self { path }
     }
+
+    /// Takes all free space, and returns the file that has it. A download runs meanwhile, so this allocates no large buffer.
+    fn fill(&self) -> PathBuf {
+        let filler = self.path.join("filler");
+        let error = io::copy(&mut io::repeat(1), &mut File::create(&filler).unwrap()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        filler
+    }
 }
 
 impl Drop for SmallDisk {
@@ -49,13 +58,12 @@ pub(crate) fn a_full_disk_keeps_partial_data() {
     let error = failed(Download::start(node, link, &below_a_file), 2);
     assert!(error["message"].as_str().unwrap().contains("film.mkv is a file"), "{error}");
 
-    let disk = SmallDisk::mount(net.path("disk"), "size=24m");
+    let disk = SmallDisk::mount(net.path("disk"), "size=14m");
     // The download fits when it starts. Then another program fills the disk.
     let target = disk.path.join("fetched");
     let mut download = Download::start(node, link, &target);
     download.wait_bytes(2 * MIB, SOON);
-    let filler = disk.path.join("filler");
-    fs::write(&filler, vec![1; 64 << 20]).unwrap_err();
+    let filler = disk.fill();
     let error = failed(download, 7);
     let part = disk.path.join("fetched.neblo-part");
     let said = error.to_string();
@@ -78,7 +86,7 @@ pub(crate) fn a_full_disk_keeps_partial_data() {
     fs::remove_file(&target).unwrap();
     let mut download = Download::start(node, link, &target);
     download.wait_bytes(2 * MIB, SOON);
-    fs::write(disk.path.join("filler"), vec![1; 64 << 20]).unwrap_err();
+    disk.fill();
     failed(download, 7);
     let find_listed = || {
         let all = node.run(&["transfers", "--json"]).expect(0).json();
