@@ -1,7 +1,7 @@
 //! Chooses the peers that carry this node's flights, and exchanges adverts with them.
 //!
-//! A member chooses its successors. A client chooses its gateway, and the peers that the gateway suggests. Whoever chooses a peer becomes
-//! its neighbour too. A gateway suggests its successors, and in a small ring also other clients.
+//! A member chooses its successors. A client chooses its gateway, and the peers that the gateway suggests. Those are the gateway's
+//! successors, and in a small ring also other clients. Two peers are neighbours if either has chosen the other.
 //!
 //! Those connections cost something, so a node chooses them only while it is *awake*. It wakes when its program uses the ring, or when an
 //! awake peer sends an advert. So the whole ring wakes, and nobody can tell whose program sends.

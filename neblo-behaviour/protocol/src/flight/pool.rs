@@ -13,7 +13,8 @@
 //! A relay that also owns the address could match the flight with the message by their times. So the relays are no owners, as far as
 //! there are other members. The first relay has priority, because only it sees the sender.
 //!
-//! A client may have so few neighbours that most of what it passes on is its own. So the last relay has a range, if that costs no owner.
+//! A client may have so few neighbours that most of what it passes on is its own. So a member with a range is preferred as the last
+//! relay, unless it owns the address.
 
 use std::iter::once;
 
@@ -84,7 +85,7 @@ pub struct Routes<P> {
     pub exits: Vec<Hop<P>>,
 }
 
-/// What two relays can give away. The worst comes first.
+/// How a pair of relays could reveal the sender. The fields are in order of severity, so the derived ordering ranks the pairs.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Risk {
     is_first_reader: bool,
