@@ -179,10 +179,13 @@ impl Replica {
     /// Decides about a record, without the quota. Returns the record that the address has then.
     fn judge(&self, time: Time, record: Record, old: Option<&Record>) -> Result<Record, Outcome> {
         let rule = &*self.settings.rule;
-        if record.forgotten() > self.settings.find_last_end(time.latest).saturating_add(CLOCK_TOLERANCE) {
+        let last_end = self.settings.find_last_end(time.latest).saturating_add(CLOCK_TOLERANCE);
+        if record.expires > last_end {
             return Err(Outcome::TooLong);
         }
         record.check(rule).map_err(|_| Outcome::Invalid)?;
+        // A clock that was ahead may have dated its marker. The value needs its copies all the same.
+        let record = Record { remembered: record.remembered.min(last_end), ..record };
         let record = record.age(rule, time.confirmed).ok_or(Outcome::Expired)?;
         let Some(old) = old.cloned().and_then(|old| old.age(rule, time.confirmed)) else { return Ok(record) };
         match old.merge(rule, &record) {

@@ -248,6 +248,10 @@ impl<P: Peer> Ring<P> {
         };
         self.inherit(ctx, skipped.after);
         match skipped.owner {
+            // This peer was that owner before it started again. No answer would ever come.
+            Some(owner) if self.me.as_ref().is_some_and(|me| me.contact.peer == owner.contact.peer) => {
+                self.on_predecessor_answer(ctx, false, owner, notify);
+            }
             Some(owner) if self.question.is_none() => {
                 self.send_ask(ctx, owner.contact.clone(), Goal::KeepPredecessor { old: owner, notify });
             }

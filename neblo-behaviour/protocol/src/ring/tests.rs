@@ -349,6 +349,23 @@ fn a_member_inherits_a_pending_range_if_nobody_appears_in_it() {
 }
 
 #[test]
+fn a_member_that_starts_again_right_after_its_former_place_inherits_its_former_range() {
+    let former = Principal { incarnation: 1, ..principal(1, 50) };
+    let before = Some(RangeStart { after: former.address, owner: Some(former.clone()) });
+    let mut ring = Ring::default();
+    act(&mut ring, RingInput::Join { me: principal(1, 100) });
+    act(&mut ring, RingInput::Received(2, RingMessage::Joined(Joined { after: former.address, before, ..offer() })));
+    ring.question = None;
+    let notify = Notify { me: principal(3, 300), epoch: None, start: None };
+    let out = act(&mut ring, RingInput::Received(3, RingMessage::Notify(notify)));
+    assert!(out.sent.iter().all(|(to, _)| *to != 1), "{:?}", out.sent);
+    assert_eq!(ring.route(former.address, &Fingers::new(0.5)), Hop::Here);
+    let (_, timer) = ring.pending_range().unwrap();
+    let out = act(&mut ring, RingInput::Expired(timer));
+    assert_eq!(inherits(&out), [AddrRange { after: OverlayAddr(300), to: former.address }]);
+}
+
+#[test]
 fn a_member_that_appears_in_a_pending_range_keeps_its_own_range() {
     let (mut ring, _) = after_two_deaths();
     let (_, timer) = ring.pending_range().unwrap();

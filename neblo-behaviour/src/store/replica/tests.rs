@@ -62,6 +62,15 @@ fn an_owner_keeps_no_record_beyond_its_signed_end_and_takes_none_that_ends_too_l
 }
 
 #[test]
+fn an_owner_takes_a_copy_that_is_remembered_for_too_long_and_forgets_it_in_time() {
+    let mut replica = create_replica(&MemoryBackend::default(), FirstByte, u64::MAX);
+    let record = Record { remembered: NOW + 1_000_000, ..create_record("a", 10) };
+    assert_eq!(replica.insert(after(0), vec![record.clone()]).unwrap().outcomes, [Outcome::Stored]);
+    let remembered = NOW + 10_000 + 2 * CLOCK_TOLERANCE;
+    assert_eq!(replica.find(record.address()).unwrap(), Some(Record { remembered, ..record }));
+}
+
+#[test]
 fn a_put_lengthens_the_life_of_a_value_and_never_shortens_it() {
     let mut replica = create_replica(&MemoryBackend::default(), ContentHash, u64::MAX);
     for (lifetime, expected) in [(100, 100), (10, 100), (200, 200)] {

@@ -25,6 +25,28 @@ fn a_node_with_a_wrong_clock_deletes_nothing_alone_or_among_two() {
 }
 
 #[test]
+fn records_that_two_members_have_put_while_one_clock_was_ahead_outlast_both() {
+    run(async |net| {
+        let mut network = Network::start(&net, 2, build_signed).await;
+        network.nodes[1].set_clock_offset(2 * 24 * 3600);
+        net.advance(MINUTE).await;
+        let values: Vec<_> = (0..10).map(|name| Value::sign(name, 1, "")).collect();
+        for value in &values {
+            value.put(network.store(0), DAY).await.unwrap();
+        }
+        network.nodes[1].set_clock_offset(0);
+        net.advance(MINUTE).await;
+        network.add(3, Mode::Server).await;
+        net.advance(MINUTE).await;
+        assert!(network.has_copies(&values, COPIES));
+        for _ in 0..2 {
+            network.take(0);
+        }
+        expect_values(network.store(0), &values).await;
+    });
+}
+
+#[test]
 fn a_clock_that_jumps_is_corrected_and_fails_no_put() {
     run_seeds(1..5, async |net| {
         let network = Network::start(&net, 3, build_hashed).await;
