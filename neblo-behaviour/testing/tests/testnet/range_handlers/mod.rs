@@ -1,6 +1,7 @@
 //! The handlers of ranges, on lines with a round trip of 0.1 s.
 
 mod overlay;
+mod restarts;
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -271,44 +272,6 @@ fn a_node_leaves_for_as_long_as_its_data_flows() {
             assert_eq!(*is_sent.borrow(), is_in_time);
         });
     }
-}
-
-#[test]
-fn nodes_take_their_old_places_after_a_restart_of_one_and_of_all() {
-    run(async |net| {
-        net.configure(|config| config.with_subgroups(false));
-        net.set_delay(Duration::from_millis(50));
-        let mut nodes = Vec::new();
-        for count in [5, 11] {
-            while nodes.len() < count {
-                let node = net.start_unjoined_node().await;
-                subscribe(&node, nodes.first()).await;
-                nodes.push(node);
-            }
-            let places = list_places(&net, &nodes).await;
-            nodes[2].restart_unjoined().await;
-            subscribe(&nodes[2], Some(&nodes[3])).await;
-            assert_eq!(list_places(&net, &nodes).await, places);
-
-            nodes.iter().for_each(Node::kill);
-            join_all(nodes.iter_mut().map(Node::restart_unjoined)).await;
-            let others =
-                |node: &Node| nodes.iter().map(|other| other.address()).filter(|it| *it != node.address()).collect();
-            join_all(nodes.iter().map(async |node| node.handle().rejoin(others(node)).await.unwrap())).await;
-            assert_eq!(list_places(&net, &nodes).await, places);
-        }
-    });
-}
-
-/// Returns the upper halves of both ends of each node's range, once the ring is calm.
-async fn list_places(net: &Testnet, nodes: &[Node]) -> Vec<[u128; 2]> {
-    net.advance(MINUTE).await;
-    let mut places = Vec::new();
-    for node in nodes {
-        let range = node.handle().status().await.unwrap().range.unwrap();
-        places.push([range.after.0 >> 64, range.to.0 >> 64]);
-    }
-    places
 }
 
 #[test]
