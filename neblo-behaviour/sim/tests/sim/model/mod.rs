@@ -188,7 +188,7 @@ fn without_rule_5_there_is_a_counter_example() {
 /// three principals is therefore allowed. If 1 now answered 0 with its old list, 0 would adopt a list that skips 4. Then only two of the
 /// three principals that the ring needs would be left.
 ///
-/// [`Gate::OneAtATime`] uses the current lists instead and forbids this death, so the fault does not show there.
+/// [`Gate::OneAtATime`] also counts the current lists and forbids this death, so the fault does not show there.
 fn while_asking(busy: bool) -> Exploration {
     let (join, located) = (Step::Join(4), Step::Located(4, 2));
     let let_in = [(4, 2), (2, 4), (4, 2), (4, 2), (2, 4), (4, 2)];

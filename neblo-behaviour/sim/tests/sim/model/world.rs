@@ -307,7 +307,9 @@ impl World {
         let mut after = self.clone();
         after.hosts[peer as usize].alive = false;
         if self.gate == Gate::OneAtATime {
-            return self.is_repaired() && super::invariants::principals(&after) > R;
+            // An answer in transit may carry a list that skips a principal.
+            return self.is_repaired()
+                && after.adopt_answers().iter().chain([&after]).all(super::invariants::enough_principals);
         }
         for host in after.hosts.iter_mut().filter(|host| host.ring.is_leaving()) {
             host.alive = false;
@@ -327,13 +329,15 @@ impl World {
         !hurt || !self.members().any(|(_, ring)| short(ring))
     }
 
+    /// The states in which the invariants must hold.
+    pub(super) fn views(&self) -> Vec<Self> {
+        if self.gate == Gate::OneAtATime { vec![self.clone()] } else { self.adopt_answers() }
+    }
+
     /// The state as the proof sees it. There, asking and adopting the answer are one step, so answers in transit count as adopted.
     ///
     /// Answers from dead peers may still arrive or be lost, so there may be two views.
-    pub(super) fn views(&self) -> Vec<Self> {
-        if self.gate == Gate::OneAtATime {
-            return vec![self.clone()];
-        }
+    fn adopt_answers(&self) -> Vec<Self> {
         let lost = |(from, _): &(u32, u32)| !self.hosts[*from as usize].alive;
         let view = |of_dead: bool| {
             let mut world = self.clone();
