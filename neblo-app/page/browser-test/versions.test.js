@@ -131,7 +131,8 @@ test('“Get all” adds what is new or deleted to the folder that the friend ha
   await getting.goBack();
   await click(getting, 'Get all');
   await waitForFiles('Wedding', all);
-  assert.deepEqual(listDownloaded('').filter(name => /Wedding|jpg/.test(name)), ['Wedding']);
+  // The part folder goes a moment after its last file.
+  await waitUntil('only the album is left', () => String(listDownloaded('').filter(name => /Wedding|jpg/.test(name))) === 'Wedding');
 });
 
 test('photos that are dropped one after another become one album, whose name is checked', async () => {
