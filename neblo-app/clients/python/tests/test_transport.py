@@ -7,6 +7,7 @@ import ssl
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from unittest.mock import patch
 
 import pytest
 import trustme
@@ -99,6 +100,65 @@ def test_closing_the_connection_delivers_all_of_a_closed_tls_writer(
             assert not caplog.records
 
     run(send())
+
+
+def send_at_once(near: Stream, far: Stream, data: bytes) -> None:
+    """Passes the frames from one end to the other without a turn of the loop."""
+    with patch.object(near[1]._frames, "_send", far[1]._frames.data_received):
+        near[1].write(data)
+
+
+@run_on_both_loops
+async def test_a_protocol_that_pauses_tls_just_before_the_end_gets_all(near: Stream, far: Stream) -> None:
+    assert await start_tls(near, far) == [None, None]
+    # A protocol of asyncio pauses TLS itself. Both large parts make it do so.
+    far[0]._transport = far[1].transport
+    send_at_once(near, far, bytes(150_000))
+    await far[0].readexactly(150_000)
+    send_at_once(near, far, bytes(150_000))
+    send_at_once(near, far, b"last")
+    far[1]._frames.data_received(encode_header(END))
+    await asyncio.sleep(0)
+    assert len(await far[0].read()) == 150_004
+    near[1].reset()
+
+
+@run_on_both_loops
+async def test_a_late_tls_reader_gets_all_bytes_before_a_break(near: Stream, far: Stream) -> None:
+    assert await start_tls(near, far) == [None, None]
+    send_at_once(near, far, bytes(150_000))
+    send_at_once(near, far, b"last")
+    far[1]._frames._socket.abort()
+    while not far[1]._frames.failure:
+        await asyncio.sleep(0.01)
+    assert (await far[0].readexactly(150_004)).endswith(b"last")
+    with pytest.raises(ConnectionResetError):
+        await far[0].read()
+    near[1].reset()
+
+
+@run_on_both_loops
+async def test_tls_ends_in_order_although_its_last_word_is_refused(near: Stream, far: Stream) -> None:
+    assert await start_tls(near, far) == [None, None]
+    for size in (10, 150_000):
+        send_at_once(near, far, bytes(size))
+    far[1]._frames.data_received(encode_header(REFUSE))
+    with patch.object(near[1]._frames, "_send", far[1]._frames.data_received):
+        near[1].close()
+    assert len(await far[0].read()) == 150_010
+    near[1].reset()
+
+
+@run_on_both_loops
+async def test_a_tls_stream_closes_while_its_reader_is_behind(near: Stream, far: Stream) -> None:
+    assert await start_tls(near, far) == [None, None]
+    far[1].write(bytes(2_000_000))
+    while near[1]._frames.is_reading():
+        await asyncio.sleep(0.01)
+    near[1].close()
+    await asyncio.wait([near[1]._frames.task])
+    assert not isinstance(near[1]._frames.failure, asyncio.TimeoutError)
+    far[1].reset()
 
 
 async def test_a_cancelled_handshake_ends_the_stream(ends: list[neblo.Connection]) -> None:

@@ -68,8 +68,8 @@ class ReaderProtocol(asyncio.Protocol):
         self.is_closed_here = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # `set_transport` works only once, but TLS brings a second transport.
-        self.reader._transport = transport  # type: ignore[attr-defined]
+        # The reader pauses this transport, also below TLS. So TLS holds no bytes back that a break would drop.
+        self.reader.set_transport(transport)
 
     def data_received(self, data: bytes) -> None:
         self.reader.feed_data(data)
@@ -80,8 +80,8 @@ class ReaderProtocol(asyncio.Protocol):
         return not self.has_tls
 
     def connection_lost(self, exc: Exception | None) -> None:
-        # Python 3.10 reports the orderly end of TLS only in this way.
-        if self.has_tls and not (exc or self.is_closed_here):
+        # Python 3.10 reports the orderly end of TLS only in this way. A break sets `is_closed_here`.
+        if sys.version_info < (3, 11) and self.has_tls and not self.is_closed_here:
             self.reader.feed_eof()
         self.reader._feed_break(exc or ConnectionAbortedError("this program has closed it"))
         self.has_room.set()

@@ -76,7 +76,6 @@ class Writer(asyncio.StreamWriter):
         if transport is None:
             raise ConnectionResetError("the stream has ended in the handshake") from self._frames.failure
         self._transport = transport
-        self._protocol.connection_made(transport)
 
     def close(self) -> None:
         if self._is_closed:
@@ -90,6 +89,9 @@ class Writer(asyncio.StreamWriter):
             super().close()
         if self.transport is self._frames:
             self._protocol.reader._feed_break(ConnectionAbortedError("this program has closed it"))
+        else:
+            # TLS waits for the other end's last word.
+            self._frames.resume_reading()
 
     async def wait_closed(self) -> None:
         """Waits until your node has all bytes. Only `Connection.close` tells that the other end has them."""

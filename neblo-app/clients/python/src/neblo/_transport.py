@@ -77,7 +77,7 @@ class FrameTransport(_FlowControlMixin, asyncio.Protocol):
             for frame in encode_data(data):
                 self.has_written = True
                 self._send(frame)
-        elif self._is_paused:
+        elif self._is_paused and not self._first_protocol.has_tls:
             self._fail_other_protocol()
 
     def can_write_eof(self) -> bool:
@@ -213,14 +213,20 @@ class FrameTransport(_FlowControlMixin, asyncio.Protocol):
         if self._last_input and (self.failure or not self.is_writing):
             self.close()
 
-    def _deliver(self) -> None:
+    def _deliver(self, is_end_due: bool = False) -> None:
         try:
             while self._input and not self._last_input and self.is_reading():
                 item = self._input.popleft()
                 if isinstance(item, bytes):
                     self._deliver_data(item)
-                else:
+                    is_end_due = False
+                elif is_end_due or isinstance(self._protocol, ReaderProtocol):
                     self._deliver_end(item)
+                else:
+                    # A socket ends in a later turn of the loop than its last bytes. TLS would drop them otherwise.
+                    self._input.appendleft(item)
+                    self._loop.call_soon(self._deliver, True)
+                    break
         except Exception as error:
             message = "a protocol has failed, so its stream is reset"
             self._loop.call_exception_handler({"message": message, "exception": error, "protocol": self._protocol})
