@@ -411,6 +411,20 @@ test('a bookmark and an open tab work after a restart', async () => {
   await bookmark.close();
 });
 
+test('an open tab shows photos after a restart, although another program has taken their port', async () => {
+  const countShown = () => [...document.querySelectorAll('.grid img')].filter(it => it.naturalWidth).length;
+  const readPort = async () => new URL(await getting.locator('.grid img').first().getAttribute('src')).port;
+  const port = await readPort();
+  await guest.stop();
+  await see(getting, 'NEBLO is not running');
+  const server = http.createServer().listen(port, '127.0.0.1');
+  await once(server, 'listening');
+  await Promise.all([getting.waitForEvent('load'), guest.start(founder)]).finally(() => server.close());
+  await waitInPage(getting, countShown);
+  assert.notEqual(await readPort(), port);
+  assert.deepEqual(faults, []);
+});
+
 test('a page of another user, which has had the port while the node was off, gets no session', async () => {
   const { origin, port } = new URL(getting.url());
   await getting.goto('about:blank');

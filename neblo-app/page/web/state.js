@@ -87,10 +87,14 @@ function take(name, value, reading) {
   return true;
 }
 
+/** Returns whether the node now serves friends' files at another port. The page's policy admits only the one that it was loaded with. */
+const hasMediaMoved = media => Boolean(media && state.media) && new URL(media).port !== new URL(state.media).port;
+
 /** Asks the node for these parts of its state. */
 export async function read(names) {
   const reading = ++readings;
   const answers = await Promise.allSettled(names.map(name => get(`/v1/${name}`)));
+  if (hasMediaMoved(answers[names.indexOf('media')]?.value)) return location.reload();
   answers.forEach(({ value }, place) => value && take(names[place], value, reading));
   const code = answers[0].reason?.code;
   // An older answer must not bring back a node that has ended since.
