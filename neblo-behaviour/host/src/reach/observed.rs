@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
-use neblo_behaviour::internal::address::is_tcp;
+use neblo_behaviour::internal::address::{is_tcp, is_v6};
 use neblo_behaviour::internal::address_policy::serves_version;
 use rand::seq::IndexedRandom;
 
@@ -44,6 +44,13 @@ impl AddressManager {
         self.learns_since = None;
         let candidates = self.facts.choose_punched();
         swarm.behaviour_mut().dcutr.inner.punch(&candidates, now);
+    }
+
+    /// A confirmed UDP port counts only beside a TCP port. AutoNAT tests that only once a peer has seen this node over TCP.
+    pub(super) fn seek_tcp_test(&self, swarm: &mut dyn AnySwarm, confirmed: &Multiaddr) {
+        if !is_tcp(confirmed) && !is_v6(confirmed) && self.facts.lacks_observation(true) {
+            self.ask_relay(swarm, true);
+        }
     }
 
     /// Opens another connection to a relay, over TCP or QUIC. The relay then says where it sees this node.
