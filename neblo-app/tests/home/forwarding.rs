@@ -107,6 +107,15 @@ pub(crate) fn shared_address() {
 
 /// A user follows the advice of `neblo status`: forwards the node's ports in the router, and restarts the node.
 pub(crate) fn forwarded_by_hand() {
+    forward_by_hand(false);
+}
+
+/// The same if the restarted node meets all its peers over QUIC, so that none has seen its TCP port.
+pub(crate) fn forwarded_by_hand_and_met_over_quic() {
+    forward_by_hand(true);
+}
+
+fn forward_by_hand(is_tcp_late: bool) {
     let lab = Lab::open();
     let mut net = Net::start(lab, &[Kind::Open, Kind::Open, Kind::Port]);
     let end = choose_deadline(Instant::now() + 2 * WITHIN);
@@ -127,7 +136,17 @@ pub(crate) fn forwarded_by_hand() {
     if let Some(udp) = find_port("UDP") {
         net.hosts[2].forward_port("udp", udp, udp);
     }
-    net.restart_one(2);
+    if is_tcp_late {
+        let public = format!("/ip4/{}/udp/", net.hosts[0].public);
+        let over_quic = net.nodes[0].bootstrap.iter().find(|address| address.starts_with(&public));
+        let over_quic = over_quic.expect("the first node listens for QUIC").clone();
+        net.hosts[2].hold_back_tcp();
+        net.restart_with(2, &["--bootstrap", &over_quic]);
+        wait_until(WITHIN, "the node has a relay", || (ask(&net)?["state"] == "relayed").then_some(()));
+        net.hosts[2].release_tcp();
+    } else {
+        net.restart_one(2);
+    }
     wait_until(WITHIN, "others reach the node at its forwarded port", || {
         (ask(&net)?["state"] == "forwarded").then_some(())
     });

@@ -137,6 +137,7 @@ fn main() -> std::process::ExitCode {
         forwarding::refusal_and_ipv6: [Lab, MINIUPNPD],
         forwarding::shared_address: [Lab, MINIUPNPD, Long],
         forwarding::forwarded_by_hand: [Lab, Long],
+        forwarding::forwarded_by_hand_and_met_over_quic: [Lab, Long],
         forwarding::forwarded: [Lab, MINIUPNPD, Long],
         ipfs::a_note_arrives: [Lab, KUBO, Long],
         ipfs::meeting_is_off_until_asked_for: [Lab],

@@ -37,6 +37,17 @@ impl Host {
         self.space.filter("delete table inet firewall\n".to_owned()).expect("the firewall is gone");
     }
 
+    /// Drops the first packet of each TCP connection that leaves the host. So QUIC wins each dial.
+    pub(crate) fn hold_back_tcp(&self) {
+        let chain = "chain out { type filter hook output priority 0; oifname != lo tcp flags == syn drop; }";
+        self.space.filter(format!("table inet held {{\n{chain}\n}}\n")).expect("the table loads");
+    }
+
+    /// Ends [`hold_back_tcp`](Self::hold_back_tcp).
+    pub(crate) fn release_tcp(&self) {
+        self.space.filter("delete table inet held\n".to_owned()).expect("the table is gone");
+    }
+
     /// Adds the bridges of Docker, of eight of its projects, and of libvirt. They have the same addresses on each host.
     pub(crate) fn add_container_bridges(&self) {
         self.add_bridge("docker0", "172.17.0.1/16");
