@@ -37,9 +37,10 @@ impl Host {
         self.space.filter("delete table inet firewall\n".to_owned()).expect("the firewall is gone");
     }
 
-    /// Drops the first packet of each TCP connection that leaves the host. So QUIC wins each dial.
+    /// Refuses each TCP connection that leaves the host. So QUIC wins each dial.
     pub(crate) fn hold_back_tcp(&self) {
-        let chain = "chain out { type filter hook output priority 0; oifname != lo tcp flags == syn drop; }";
+        let chain =
+            "chain out { type filter hook output priority 0; oifname != lo tcp flags == syn reject with tcp reset; }";
         self.space.filter(format!("table inet held {{\n{chain}\n}}\n")).expect("the table loads");
     }
 

@@ -38,7 +38,7 @@ impl AddressManager {
                 // The swarm advertises it from now on.
                 self.public_addresses.insert(address.clone());
                 self.facts.evidence.add_tested(address.clone());
-                self.seek_tcp_test(swarm, address);
+                self.schedule_tcp_probe(address, now);
             }
             SwarmEvent::Behaviour(BehaviourEvent::Autonat(autonat::v2::client::Event {
                 tested_addr, result, ..

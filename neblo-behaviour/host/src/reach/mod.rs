@@ -14,7 +14,7 @@
 //! | reserves slots at relays if nobody can dial it | `reservations` |
 //! | relays only for members, and fairly | `relay_clients` |
 //! | meets its friends through IPFS if nobody can be dialled | `meeting`, `public_relays`, `bridges` |
-//! | learns where others see it, to punch holes | `observed` |
+//! | learns where others see it, to punch holes and to test its ports | `observed` |
 //! | closes connections that better ones have replaced | `spares` |
 //! | delays joining until others can reach it | `waiting` |
 //! | knows when to look again | `wakeups` |
@@ -57,6 +57,7 @@ use tokio::sync::oneshot;
 use self::bridges::Bridges;
 use self::firewall::Firewall;
 use self::meeting::Meeting;
+use self::observed::TcpProbe;
 use self::plan::Plan;
 use self::privacy::Origin;
 use self::relay_clients::RelayClients;
@@ -134,6 +135,7 @@ pub(crate) struct AddressManager {
     connections: BTreeMap<ConnectionId, Connection>,
     /// Since when this node asks relays where they see it.
     learns_since: Option<Instant>,
+    tcp_probe: Option<TcpProbe>,
     callers: Callers,
     watched: Vec<WatchedConnection>,
     clock: Clock,
@@ -253,6 +255,7 @@ impl AddressManager {
             swarm.disconnect(stranger);
         }
         self.punch_holes(swarm, now);
+        self.probe_tcp(swarm, now);
         // Another thread may end the last stream of a spare. The watch comes first, so that it notices that.
         self.watch_connections(&swarm.behaviour().neblo);
         self.close_spares(swarm, now);
@@ -279,6 +282,7 @@ impl AddressManager {
         }
         if needs_reset {
             self.facts.evidence = Evidence::default();
+            self.tcp_probe = None;
             self.report = Report::default();
             swarm.behaviour_mut().autonat.restart([].into_iter());
             swarm.list_connected().into_iter().for_each(|peer| swarm.disconnect(peer));

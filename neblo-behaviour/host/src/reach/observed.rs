@@ -7,6 +7,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use neblo_behaviour::internal::address::{is_tcp, is_v6};
 use neblo_behaviour::internal::address_policy::serves_version;
+use neblo_protocol::backoff::Backoff;
 use rand::seq::IndexedRandom;
 
 use super::{AddressManager, Connection};
@@ -14,6 +15,15 @@ use crate::swarm::AnySwarm;
 
 /// Time for a relay to say where it sees this node. It takes two round trips over QUIC, and five over TCP.
 pub(super) const LEARN_WITHIN: Duration = Duration::from_secs(1);
+/// Pauses between the dials of a [`TcpProbe`].
+const TCP_PROBE: Backoff = Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(600) };
+
+/// The attempts to show this node's TCP port to a relay.
+#[derive(Debug)]
+pub(super) struct TcpProbe {
+    pub(super) next: Instant,
+    dials: u32,
+}
 
 impl Connection {
     /// This node's address as a public peer sees it. Strangers could connect to this node only to lie to it.
@@ -47,10 +57,28 @@ impl AddressManager {
     }
 
     /// A confirmed UDP port counts only beside a TCP port. AutoNAT tests that only once a peer has seen this node over TCP.
-    pub(super) fn seek_tcp_test(&self, swarm: &mut dyn AnySwarm, confirmed: &Multiaddr) {
-        if !is_tcp(confirmed) && !is_v6(confirmed) && self.facts.lacks_observation(true) {
+    pub(super) fn schedule_tcp_probe(&mut self, confirmed: &Multiaddr, now: Instant) {
+        if !is_tcp(confirmed) && !is_v6(confirmed) {
+            self.tcp_probe.get_or_insert(TcpProbe { next: now, dials: 0 });
+        }
+    }
+
+    /// Dials relays over TCP, with growing pauses, until one has said where it sees this node.
+    pub(super) fn probe_tcp(&mut self, swarm: &mut dyn AnySwarm, now: Instant) {
+        if self.take_due_tcp_probe(now) {
             self.ask_relay(swarm, true);
         }
+    }
+
+    /// Returns whether a dial is due, and schedules the next one in case it fails.
+    fn take_due_tcp_probe(&mut self, now: Instant) -> bool {
+        let Some(probe) = self.tcp_probe.take_if(|probe| now >= probe.next) else { return false };
+        if !self.facts.lacks_observation(true) {
+            return false;
+        }
+        let next = now + TCP_PROBE.after(probe.dials);
+        self.tcp_probe = Some(TcpProbe { next, dials: probe.dials.saturating_add(1) });
+        true
     }
 
     /// Opens another connection to a relay, over TCP or QUIC. The relay then says where it sees this node.
@@ -91,6 +119,20 @@ pub(super) mod tests {
         };
         reach.connections.insert(ConnectionId::new_unchecked(id), connection);
         reach.read_connections();
+    }
+
+    #[test]
+    fn a_confirmed_udp_port_causes_dials_until_a_peer_has_seen_the_tcp_port() {
+        let mut reach = super::super::tests::listen_on(&["/ip4/192.168.1.7/tcp/1", "/ip4/192.168.1.7/udp/2/quic-v1"]);
+        let start = Clock::system().now();
+        reach.schedule_tcp_probe(&"/ip6/2001:db8::7/udp/2/quic-v1".parse().unwrap(), start);
+        assert!(!reach.take_due_tcp_probe(start));
+        reach.schedule_tcp_probe(&"/ip4/203.0.113.7/udp/2/quic-v1".parse().unwrap(), start);
+        let dials = (0..20).filter(|second| reach.take_due_tcp_probe(start + Duration::from_secs(*second)));
+        assert_eq!(Vec::from_iter(dials), [0, 2, 6, 14]);
+        connect(&mut reach, 1, "/ip4/203.0.113.7/tcp/1");
+        assert!(!reach.take_due_tcp_probe(start + TCP_PROBE.longest));
+        assert!(reach.tcp_probe.is_none());
     }
 
     #[test]

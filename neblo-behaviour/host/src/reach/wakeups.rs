@@ -69,6 +69,7 @@ impl AddressManager {
         deadlines.extend(self.callers.list_deadlines());
         deadlines.extend(self.firewall.next_test());
         deadlines.extend(self.learns_since.map(|since| since + LEARN_WITHIN));
+        deadlines.extend(self.tcp_probe.as_ref().map(|probe| probe.next));
         deadlines.extend(swarm.behaviour().dcutr.inner.list_deadlines());
         deadlines.into_iter().filter(|deadline| *deadline > now).min()
     }
