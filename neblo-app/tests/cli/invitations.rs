@@ -254,6 +254,17 @@ fn a_node_with_other_settings_names_the_one_that_differs() {
     assert!(first.status()["trouble"].is_null());
 }
 
+/// The user gives the router's address to both options, and then follows the hint.
+#[test]
+fn an_address_of_another_machine_is_not_saved_to_listen_on() {
+    let dir = tempdir().unwrap();
+    let (data, router) = (dir.path().join("data"), "/ip4/198.51.100.7/tcp/4001");
+    let failed = run(&["up", "--data-dir", data.to_str().unwrap(), "--listen", router, "--announce", router]);
+    assert!(failed.stderr.contains("leave out --listen"), "{}", failed.stderr);
+    let settings = fs::read_to_string(data.join("neblo.toml")).unwrap();
+    assert_eq!(settings.trim(), format!("announce = [\"{router}\"]"));
+}
+
 #[test]
 fn a_plain_restart_listens_where_the_announced_address_leads() {
     let dir = tempdir().unwrap();

@@ -1,9 +1,11 @@
 //! `neblo up`.
 
+use std::io::ErrorKind;
+use std::net::{IpAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use libp2p::Multiaddr;
+use libp2p::{Multiaddr, multiaddr::Protocol};
 
 use super::{
     Env, absolute,
@@ -158,7 +160,11 @@ impl ReachArgs {
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), Problem> {
         let file = data_dir.join(CONFIG_FILE);
         if !self.announce.is_empty() {
-            settings::save_announce(&file, &self.announce, &self.listen)?;
+            // Only a node with an interface waits for an address. Any other would fail at each later start too.
+            let has_interface =
+                self.interface.is_some() || Config::load(data_dir, self.overrides())?.interface.is_some();
+            let is_usable = has_interface || !self.listen.iter().any(is_foreign);
+            settings::save_announce(&file, &self.announce, if is_usable { &self.listen } else { &[] })?;
         }
         if self.hide_home {
             settings::save_switch(&file, "hide_home")?;
@@ -271,6 +277,16 @@ pub(super) fn save_meeting(env: &Env, data_dir: &Path) -> Result<(), Problem> {
     settings::save_meeting(&data_dir.join(CONFIG_FILE), true)?;
     env.out.say("note: this network meets through IPFS, whose hosts see your IP address and that you run NEBLO");
     Ok(())
+}
+
+/// Returns whether the system says that this machine lacks the host of `address`.
+fn is_foreign(address: &Multiaddr) -> bool {
+    let host = match address.iter().next() {
+        Some(Protocol::Ip4(host)) => IpAddr::V4(host),
+        Some(Protocol::Ip6(host)) => IpAddr::V6(host),
+        _ => return false,
+    };
+    UdpSocket::bind((host, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
 }
 
 fn parse_interface(text: &str) -> Result<String, String> {
